@@ -38,6 +38,11 @@ fn tax_follows_the_address_of_the_sale() {
 }
 
 #[test]
+fn every_bill_is_in_the_receivables() {
+    run("test_receivables");
+}
+
+#[test]
 fn the_books_are_closed() {
     run("test_books");
 }

@@ -436,6 +436,12 @@ class Account(Store):
         self.update(setup, ["setup_intent.created"], payment_method=None, status="requires_payment_method")
         return setup
 
+    def expire_session(self, session: Json, _params: Json) -> Json:
+        if session["status"] != "open":
+            raise StripeError(f"This Checkout Session is {session['status']}, so it cannot be expired.")
+        self._expire_session(session)
+        return session
+
     def _expire_session(self, session: Json) -> None:
         if session["status"] == "open":
             if session["setup_intent"]:

@@ -296,4 +296,5 @@ ENDPOINTS = {
         success_url=url,
     ),
     "GET /v1/checkout/sessions/{id}": endpoint("retrieve", "checkout.session"),
+    "POST /v1/checkout/sessions/{id}/expire": endpoint("expire_session", "checkout.session"),
 }

@@ -42,6 +42,30 @@ class BankTest(ShopTest):
         self.assertIn("1 new", self.load(statement([transfer("A", 80, "McKay-GmbH/0001")], OPBD=0, CLBD=80)))
         self.assertEqual((self.shop.balance("McKay_GmbH"), self.shop.tasks()), (0, []))
 
+    def test_a_refund_by_transfer_leaves_the_bank_once(self):
+        paid = [transfer("A", 150, "acme-0001"), transfer("B", 100, "McKay_GmbH-0001")]
+        self.load(statement(paid, OPBD=0, CLBD=250))
+        self.shop.run("payments pay-back --customer acme --reference a --amount 10 --bank")
+        self.shop.run("payments pay-back --customer acme --reference b --amount 20 --by-hand")
+        refunds = [transfer("C", -10, "Refund acme-0001"), transfer("D", -20, "Thanks"), transfer("E", -20, "Thanks")]
+        self.load(statement(refunds, OPBD=250, CLBD=200))
+        unmatched = sorted(task["subject"] for task in self.shop.json("work list", (0, 2))["tasks"])
+        self.assertEqual(len(unmatched), 2)
+
+        # McKay's refund was never recorded.
+        for entry, customer in 2 * list(zip(unmatched, ["acme", "McKay_GmbH"], strict=True)):
+            self.shop.run(f"bank place {entry} --customer {customer}")
+        self.assertEqual(
+            (self.shop.accounts(), self.shop.tasks()), ({"Assets:Bank": 200, "Income:Sales:Api": -200}, [])
+        )
+
+        # Undoing a match takes back the refund that it has recorded, and no other.
+        for entry, customer, balance in zip(unmatched, ["acme", "McKay_GmbH"], [0, -20], strict=True):
+            self.shop.run(f"bank place {entry} --undo")
+            self.assertEqual((self.shop.balance(customer), self.shop.tasks()), (balance, [("unplaced", "")]))
+            self.shop.run(f"bank place {entry} --customer {customer}")
+        self.assertEqual(self.shop.accounts(), {"Assets:Bank": 200, "Income:Sales:Api": -200})
+
     def test_a_returned_debit_is_found_by_its_mandate(self):
         self.shop.run(f"instruments add giro --debit DE89370400440532013000 {MANDATE}")
         self.shop.set_clock("2026-10-19T09:00:00")

@@ -1,5 +1,7 @@
 """US sales tax, from an imported table of ZIP codes to invoices that verify."""
 
+import csv
+import io
 import json
 from decimal import ROUND_HALF_UP, Decimal
 
@@ -87,3 +89,44 @@ class SalesTax(PriceListTest):
             shop.run(f"bills export --customer {customer} --cycle 2026-07 --out {customer}.json")
             shop.run(f"bills verify {customer}.json")
         self.assertEqual(json.loads((shop.folder / "boston.json").read_text())["basis"]["location"]["state"], "MA")
+
+    def test_an_address_must_decide_the_rate(self) -> None:
+        shop, since = self.shop, "--plan pro --since 2026-07-01 --close manual"
+        self.apply(catalogue(), plan("pro", "2026-07-01", str(FEE)))
+        shop.run(f"customers create early {since} --country US --postal-code 99362")
+        rows = (
+            "OR,99362,UMATILLA,0,0,0,0\r\nWA,99362,WALLA WALLA,0.065,0,0.026,0\r\nWA,98101,SEATTLE,0.065,0,0.04,0\r\n"
+        )
+        rates = shop.write("rates.csv", HEADER + rows)
+        shop.run(f"catalogue import-tax shop -f {rates} --effective 2026-07 --rates-as fraction --apply")
+
+        for address, part in [("--postal-code 99362", "state"), ("--state WA", "postal code"), ("", "state")]:
+            rejected = shop.attempt(f"customers create late {since} --country US {address}")
+            self.assertIn(f"depends on its {part}", rejected.stderr)
+        shop.run(f"customers create late {since} --country US --postal-code 98101")
+        self.assertIn("depends on its state", shop.attempt("customers update late --postal-code 99362").stderr)
+
+        shop.attempt("cycles close --all --cycle 2026-07")
+        self.assertEqual((self.payables("early"), self.payables("late")), ([], ["110.50"]))
+        self.assertEqual(shop.tasks(), [("unbillable", "early")])
+        shop.run("customers update early --state WA")
+        shop.run("cycles close --all --cycle 2026-07")
+        self.assertEqual((self.payables("early"), shop.tasks()), (["109.10"], []))
+
+    def test_a_proration_credit_is_reported_where_its_charge_was_taxed(self) -> None:
+        shop, fees = self.shop, [{"id": "base", "amount": "3650", "period": "year", "in": "advance"}]
+        self.apply(catalogue(), plan("year", "2026-07-01", "", fees=fees, anchor="start"))
+        rates = shop.write("rates.csv", HEADER + "TX,79703,OAKTON (ELM CO),0,0,0.02,0\r\n")
+        shop.run(f"catalogue import-tax shop -f {rates} --effective 2026-07 --rates-as fraction --apply")
+        place = "--country US --state TX --postal-code 79703"
+        shop.run(f"customers create acme --plan year --since 2026-07-01 --close manual {place}")
+        shop.run("cycles close --all --cycle 2026-07")
+        shop.run("customers update acme --country FR --state '' --postal-code 75001")
+        shop.run("cycles close --all --cycle 2026-08")
+        shop.run("subscriptions end --customer acme --from 2026-09-09")
+        shop.run("cycles close --all --cycle 2026-09")
+
+        # 70 of the 365 days were used.
+        report = csv.DictReader(io.StringIO(shop.run("books tax 2026 --csv")))
+        city = [(row["jurisdiction"], row["base"], row["tax"]) for row in report if row["percent"] == "2"]
+        self.assertEqual(city, [("US-TX OAKTON (ELM CO)", "700.00", "14.00")])

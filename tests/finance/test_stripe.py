@@ -139,6 +139,23 @@ class FakeStripeTest(ShopTest):
         wait_until("the new card is charged", lambda: len(self.charged()) == 3)
         self.assertEqual(self.charged(), [("acme", 12000), ("secure", 1000), ("secure", 8000)])
 
+    def test_two_pages_charge_a_bill_once(self):
+        self.start(acme=1200, globex=800)
+        first, second = (self.checkout("acme", "pay")[0] for _ in range(2))
+        self.assertRaisesRegex(ValueError, "expired", self.stripe.finish_checkout, first)
+        self.stripe.finish_checkout(second)
+        # Stripe's events may not have reported this payment yet.
+        body = {"purpose": "pay", "return_url": "https://example.com/"}
+        status, _ = self.shop.call("POST /v1/customers/acme/payers/acme/checkouts", self.shop.token, body)
+        self.assertEqual((status // 100, self.shop.balance("acme")), (4, 0))
+
+        page, _ = self.checkout("globex", "pay")
+        self.add_card("globex")
+        self.shop.run("payments pay --customer globex --reference now")
+        self.shop.await_balance("globex", "0")
+        self.assertRaisesRegex(ValueError, "expired", self.stripe.finish_checkout, page)
+        self.assertEqual(self.charged(), [("acme", 12000), ("globex", 8000)])
+
     def work(self):
         return "\n".join(task["detail"] for task in self.shop.json("work list", (0, 2))["tasks"])
 

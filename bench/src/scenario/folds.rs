@@ -85,6 +85,8 @@ fn measure(accounts: u32, meters: u32, hourly: bool) -> Result<FoldRun> {
         until: Timestamp::END,
         without_history: false,
         own_shortfalls: false,
+        keeps_draws: false,
+        overdrafts: Default::default(),
         settled: BTreeMap::new(),
     };
 

@@ -309,9 +309,10 @@ export interface Bill {
   /** The due date, such as `2026-10-17`. Empty if nothing is payable. */
   due: string;
   /**
-   * The state of payment: `paid`, `open`, `overdue`, `pending` (a payment is in progress), `disputed`,
-   * `written_off`, or `untracked` if the bill is not in the receivables ledger. Empty if nothing is payable or
-   * the bill is voided. Only calls that read issued bills set this field and `due`.
+   * The state of payment: `paid`, `credited` (closed by credit notes without a payment), `open`, `overdue`,
+   * `pending` (a payment is in progress), `disputed`, `written_off`, or `untracked` if the bill predates the
+   * receivables ledger. Empty if nothing is payable or the bill is voided. Only calls that read issued bills set
+   * this field and `due`.
    */
   payment_status: string;
   /** Decimal amount that is unpaid. Empty if the bill is not in the receivables ledger. */
@@ -366,9 +367,10 @@ export interface BillSummary {
   /** The due date, such as `2026-10-17`. Empty if nothing is payable. */
   due: string;
   /**
-   * The state of payment: `paid`, `open`, `overdue`, `pending` (a payment is in progress), `disputed`,
-   * `written_off`, or `untracked` if the bill is not in the receivables ledger. Empty if nothing is payable or
-   * the bill is voided. Only calls that read issued bills set this field and `due`.
+   * The state of payment: `paid`, `credited` (closed by credit notes without a payment), `open`, `overdue`,
+   * `pending` (a payment is in progress), `disputed`, `written_off`, or `untracked` if the bill predates the
+   * receivables ledger. Empty if nothing is payable or the bill is voided. Only calls that read issued bills set
+   * this field and `due`.
    */
   payment_status: string;
   /** Decimal amount that is unpaid. Empty if the bill is not in the receivables ledger. */
@@ -2333,8 +2335,8 @@ export interface Task {
    * `dispute` (card dispute), `step` (manual dunning level), `terms` (missing collection policy), `payback` (cash
    * refund), `unplaced` (unmatched bank entry), `uncollected`, `statement`, `set_aside` (undelivered event),
    * `endpoint`, `mail` (failed email), `provider_refund` (a refund without a credit note), `numbering` (paused
-   * invoice numbers), `unpriced` (usage without a charge in a closed cycle) or `failing` (an automatic action
-   * that keeps failing).
+   * invoice numbers), `unpriced` (usage without a charge in a closed cycle), `unbillable` (a cycle whose bills
+   * are held) or `failing` (an automatic action that keeps failing).
    */
   kind: string;
   /** The ID of the customer, if the exception relates to one. */
@@ -5140,11 +5142,11 @@ export class Api {
    */
   async paymentsPlaceEntry(entry: string | number, options: {
     /**
-     * Matches the entry to the customer that sent the money. Set exactly one of `customer`, `other`, `provider`,
-     * `payments`, `file` and `undo`.
+     * Matches the entry to the customer that sent the money, or that got it as a cash refund. Set exactly one of
+     * `customer`, `other`, `provider`, `payments`, `file` and `undo`.
      */
     customer?: string;
-    /** The ID of the payer that sent the money. Defaults to the customer's root account. */
+    /** The ID of the payer. Defaults to the customer's root account. */
     payer?: string;
     /** The names of the ledger items to apply the money to first. */
     items?: Array<string>;
@@ -5327,10 +5329,7 @@ export class Api {
     return paginate((page_token) => this.eventsListWatches(customer, { ...options, page_token }), (page) => page.watches);
   }
 
-  /**
-   * Sums up the open invoices of all payers by how long they are overdue. Only invoices in the receivables ledger
-   * count, so the catalogue needs a collection policy. Roles: reader, billing, auditor.
-   */
+  /** Sums up the open invoices of all payers by how long they are overdue. Roles: reader, billing, auditor. */
   async receivablesAgeing(options: {
     /** The number of payers to list for each currency, up to 1,000. Defaults to 10. */
     top?: number;
@@ -5382,7 +5381,7 @@ export class Api {
 
   /**
    * Creates a page at the payment provider on which a payer saves a card, or pays its open bills and saves the
-   * card. Requires Stripe. Roles: billing, customer.
+   * card. It first closes the payer's earlier payment page. Requires Stripe. Roles: billing, customer.
    */
   async collectionCreateCheckout(customer: string | number, payer: string | number, options: {
     /**

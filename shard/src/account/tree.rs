@@ -106,6 +106,8 @@ pub struct CountedUsage<'a> {
     pub open: CycleId,
     /// The first cycle that still runs by the log's stamps, at or after `open`.
     pub running: CycleId,
+    /// The last open cycle that has an invoice. The payers of its accounts are fixed.
+    pub invoiced: Option<CycleId>,
     /// First instant from which on nothing of the account has been counted; `None` = nothing ever.
     pub free_from: &'a dyn Fn(&AccountId) -> Option<Timestamp>,
 }
@@ -169,10 +171,12 @@ impl Hierarchy {
             while let Some(gone) = old.next_if(|account| account.id < *row.id) {
                 check_removed(gone, counted)?;
             }
-            let since = row.since.unwrap_or(counted.running);
             match old.next_if(|account| account.id == *row.id) {
-                Some(account) => accounts.push(indexes.amended(account, row, since, counted)?),
-                None => accounts.push(indexes.account_of(row, since)),
+                Some(account) => accounts.push(indexes.amended(account, row, counted)?),
+                None => {
+                    let since = row.since.unwrap_or(counted.running);
+                    accounts.push(indexes.account_of(row, since));
+                }
             }
         }
         for gone in old {
@@ -268,19 +272,18 @@ impl PayerAndGroupIndexes<'_> {
         Account { id: row.id.clone(), is_added_by_call: row.is_added_by_call, periods: row.into_periods(), terms }
     }
 
-    fn amended(
-        &self,
-        account: &Account,
-        row: Row<'_>,
-        since: CycleId,
-        counted: &CountedUsage<'_>,
-    ) -> Result<Account, Refusal> {
-        let wanted = self.term_of(&row, since);
+    fn amended(&self, account: &Account, row: Row<'_>, counted: &CountedUsage<'_>) -> Result<Account, Refusal> {
         let latest = *account.terms.as_slice().last().expect("an account has a term");
+        let mut wanted = self.term_of(&row, row.since.unwrap_or(counted.running));
         let mut terms = account.terms.clone();
         if (latest.payer, latest.group) != (wanted.payer, wanted.group) {
-            if since < counted.open || since < latest.since {
-                let earliest = counted.open.max(latest.since);
+            // A change that waits for the next cycle takes later changes with it.
+            let is_held = |after: &CycleId| latest.payer != wanted.payer || latest.since == *after;
+            let after_invoice = counted.invoiced.map(CycleId::next).filter(is_held).unwrap_or(counted.open);
+            let since = row.since.unwrap_or(counted.running.max(after_invoice));
+            let earliest = after_invoice.max(latest.since);
+            wanted.since = since;
+            if since < earliest {
                 let detail = format!(
                     "the payer or group of account '{}' cannot change as early as {since}; the earliest possible cycle \
                      is {earliest}",

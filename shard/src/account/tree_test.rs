@@ -26,7 +26,8 @@ fn payers_and_groups_hold_from_a_cycle_on() {
     let second = document(
         r#","payers":["acme","b"],"groups":["g"],"accounts":[{"id":"x","payer":"b","group":"g"},{"id":"y","payer":"b"}]"#,
     );
-    let counted = CountedUsage { open: cycle("2024-09"), running: cycle("2024-10"), free_from: &|_| None };
+    let counted =
+        CountedUsage { open: cycle("2024-09"), running: cycle("2024-10"), invoiced: None, free_from: &|_| None };
     let next = hierarchy.amend(&second, &counted).unwrap();
     let check = |id: &str, at: &str, payer: &str, group: Option<&str>| {
         assert_eq!(next.payer_of(&account(id), cycle(at)).unwrap().as_str(), payer, "{id} {at}");
@@ -44,8 +45,21 @@ fn payers_and_groups_hold_from_a_cycle_on() {
 }
 
 #[test]
+fn an_invoiced_cycle_keeps_its_payers() {
+    let with = |row: &str| document(&format!(r#","payers":["acme","b"],"accounts":[{{"id":"x"{row}}}]"#));
+    let (hierarchy, october) = (Hierarchy::create(&with("")), cycle("2024-10"));
+    let counted = CountedUsage { open: october, running: october, invoiced: Some(october), free_from: &|_| None };
+    let next = hierarchy.amend(&with(r#","payer":"b""#), &counted).unwrap();
+    let payers = [october, october.next()].map(|cycle| next.payer_of(&account("x"), cycle).unwrap().as_str());
+    assert_eq!(payers, ["acme", "b"]);
+    let dated = hierarchy.amend(&with(r#","payer":"b","since":"2024-10""#), &counted);
+    assert_eq!(dated.unwrap_err().reason, Reason::EffectiveTooEarly);
+}
+
+#[test]
 fn payers_are_bounded_over_a_hierarchys_life() {
-    let counted = CountedUsage { open: cycle("2024-09"), running: cycle("2024-10"), free_from: &|_| None };
+    let counted =
+        CountedUsage { open: cycle("2024-09"), running: cycle("2024-10"), invoiced: None, free_from: &|_| None };
     let of = |part: usize| {
         let payers: Vec<String> = (0..10_000).map(|number| format!(r#""p{}""#, part * 10_000 + number)).collect();
         document(&format!(r#","payers":[{}]"#, payers.join(",")))
@@ -78,7 +92,8 @@ fn a_tree_is_a_document_again() {
     let periods = r#","payers":["p"],"accounts":[{"id":"a","until":"2024-10-01"},{"id":"a","from":"2024-11-01"}]"#;
     check(periods, periods);
     let first = Hierarchy::create(&document(r#","payers":["acme","p"],"accounts":[{"id":"a","payer":"p"}]"#));
-    let counted = CountedUsage { open: cycle("2024-09"), running: cycle("2024-10"), free_from: &|_| None };
+    let counted =
+        CountedUsage { open: cycle("2024-09"), running: cycle("2024-10"), invoiced: None, free_from: &|_| None };
     let next = first.amend(&document(r#","accounts":[{"id":"a"},{"id":"p"}]"#), &counted).unwrap();
     assert_eq!(next.document(Some(cycle("2024-09"))), first.document(None), "as of the cycle before");
     assert_eq!(next.document(None), document(r#","accounts":[{"id":"a"},{"id":"p"}]"#));
@@ -89,7 +104,8 @@ fn a_second_document_keeps_what_was_counted() {
     fn check(first: &str, second: &str, expected: Result<(), Reason>) {
         let hierarchy = Hierarchy::create(&document(first));
         let free_from = |id: &AccountId| (id.as_str() == "used").then(|| "2024-10-01".parse().unwrap());
-        let counted = CountedUsage { open: cycle("2024-09"), running: cycle("2024-09"), free_from: &free_from };
+        let counted =
+            CountedUsage { open: cycle("2024-09"), running: cycle("2024-09"), invoiced: None, free_from: &free_from };
         let result = hierarchy.amend(&document(second), &counted).map(|_| ());
         assert_eq!(result.map_err(|refusal| refusal.reason), expected, "{first} {second}");
     }

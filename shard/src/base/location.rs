@@ -47,6 +47,41 @@ pub(crate) struct TaxAddress<'a> {
     pub rules: Rules,
 }
 
+/// The part that an address lacks to decide its tax rate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AddressGap {
+    Country,
+    State,
+    PostalCode,
+    City,
+}
+
+impl AddressGap {
+    pub fn word(self) -> &'static str {
+        match self {
+            AddressGap::Country => "country",
+            AddressGap::State => "state",
+            AddressGap::PostalCode => "postal code",
+            AddressGap::City => "city",
+        }
+    }
+
+    /// Says what the tax rate depends on, and why the address does not give it.
+    pub fn reason(self) -> String {
+        let derived = if self == AddressGap::State { " and no postal code decides" } else { "" };
+        format!("depends on its {}, which its address lacks{derived}", self.word())
+    }
+}
+
+impl<'a> TaxAddress<'a> {
+    /// The state, or an empty text if the address has none that its country knows.
+    pub fn known_state(self) -> &'a str {
+        let [state, ..] = self.location.parts();
+        let is_unknown = state.len() > 2 && check_state(&self.residence.country().unwrap_or_default(), state).is_err();
+        if is_unknown { "" } else { state }
+    }
+}
+
 impl Location {
     pub(crate) const NONE: &Location = &Location(None);
 

@@ -98,10 +98,12 @@ const SHORTFALL_WORDS: [&str; 9] = [
 ];
 
 /// The texts that say how an invoice is paid.
-const PAYMENT_WORDS: [&str; 8] = [
+const PAYMENT_WORDS: [&str; 10] = [
     "Already paid",
     "Left to pay",
     "This invoice is charged to your card.",
+    "This invoice has been paid.",
+    "This invoice has been settled by a credit.",
     "This invoice is collected by SEPA direct debit.",
     "Collection date",
     "Bank account",
@@ -407,6 +409,32 @@ impl BillToDocument {
     /// The entry that holds for a payer.
     pub fn of<'a>(all: &'a [BillToDocument], payer: &AccountId) -> Option<&'a BillToDocument> {
         all.iter().find(|own| own.payer.as_ref() == Some(payer)).or(all.iter().find(|own| own.payer.is_none()))
+    }
+
+    /// The same entry with the name, the address and the tax id of another.
+    pub(crate) fn addressed_like(self, other: &BillToDocument) -> BillToDocument {
+        let BillToDocument { name, address, city, postal_code, state, country, tax_id, .. } = other.clone();
+        BillToDocument { name, address, city, postal_code, state, country, tax_id, ..self }
+    }
+
+    /// Gives the payers of some `fixed` entries their addresses, and leaves their other details as they are.
+    pub(crate) fn fix_addresses(all: &mut Vec<BillToDocument>, fixed: &[BillToDocument]) {
+        for entry in fixed {
+            let current = entry.payer.as_ref().and_then(|payer| BillToDocument::of(all, payer)).cloned();
+            all.retain(|other| other.payer != entry.payer);
+            all.push(
+                BillToDocument { payer: entry.payer.clone(), ..current.unwrap_or_default() }.addressed_like(entry),
+            );
+        }
+    }
+
+    /// The stored form of a list, which is empty for an empty one.
+    pub(crate) fn list_to_wire(all: &[BillToDocument]) -> Vec<u8> {
+        if all.is_empty() { Vec::new() } else { serde_json::to_vec(all).expect("an entry is always JSON") }
+    }
+
+    pub(crate) fn list_from_wire(json: &[u8]) -> Result<Vec<BillToDocument>, &'static str> {
+        if json.is_empty() { Ok(Vec::new()) } else { serde_json::from_slice(json).or(Err("an address is invalid")) }
     }
 
     /// The entries of a stored contract, without parsing its clauses.

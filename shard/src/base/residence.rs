@@ -46,6 +46,10 @@ impl Residence {
         self.0 & 1 == 1
     }
 
+    pub(crate) fn has_country(self) -> bool {
+        self.0 >> 1 != 0
+    }
+
     pub(crate) fn has_country_of(self, other: Residence) -> bool {
         self.0 >> 1 == other.0 >> 1
     }

@@ -89,6 +89,22 @@ pub struct Rules {
     pub checks_vat_ids: bool,
     /// Only a tax rate whose scope names them applies to a seller's proceeds.
     pub exempts_proceeds: bool,
+    /// A contract's taxes and `bill_to` still apply after its `until`.
+    pub taxes_outlast_contracts: bool,
+    /// A charge is not invoiced while its payer's address cannot decide the tax rate.
+    pub holds_undecided_taxes: bool,
+    /// The invoice of a prepayment keeps the rounding of a tax that is included in its price.
+    pub keeps_included_tax_rounding: bool,
+    /// A void that changes neither terms nor usage leaves all balances as they were.
+    pub voids_keep_draws: bool,
+    /// A correction that undoes another one draws from balances as the cycle did before both.
+    pub undoes_corrections: bool,
+    /// A top-up does not pay an overdraft that was invoiced before it.
+    pub keeps_invoiced_overdrafts: bool,
+    /// Neither rounding nor a corrected automatic credit returns more than was paid.
+    pub caps_returns: bool,
+    /// A reprint says that its bill is settled even if the issuer has no payment instructions.
+    pub prints_settlement: bool,
 }
 
 impl Rules {
@@ -129,6 +145,14 @@ impl Rules {
             fixes_tax_addresses: machine >= 4,
             checks_vat_ids: machine >= 4,
             exempts_proceeds: machine >= 4,
+            taxes_outlast_contracts: machine >= 4,
+            holds_undecided_taxes: machine >= 4,
+            keeps_included_tax_rounding: machine >= 4,
+            voids_keep_draws: machine >= 4,
+            undoes_corrections: machine >= 4,
+            keeps_invoiced_overdrafts: machine >= 4,
+            caps_returns: machine >= 4,
+            prints_settlement: machine >= 4,
         }
     }
 
@@ -210,6 +234,14 @@ pub enum Feature {
     RetroactiveAmendments,
     /// A refund at the payment provider is not collected again when a dispute of its payment is won.
     HeldProviderRefunds,
+    /// Every bill enters the ledger, with or without a collection policy.
+    UniversalLedger,
+    /// A bank entry can show a payment that was recorded as cash.
+    BankedCash,
+    /// The ledger records the one hosted page on which a payer can pay.
+    SingleCheckout,
+    /// A bill of zero gets an invoice number if it changes a tax.
+    TaxedZeroBills,
 }
 
 impl Feature {
@@ -230,7 +262,11 @@ impl Feature {
             | RecordedAdditions
             | GrantDurations
             | RetroactiveAmendments
-            | HeldProviderRefunds => 4,
+            | HeldProviderRefunds
+            | UniversalLedger
+            | BankedCash
+            | SingleCheckout
+            | TaxedZeroBills => 4,
         }
     }
 }

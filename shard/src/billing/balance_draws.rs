@@ -2,7 +2,7 @@
 
 use super::draft::{Draft, Terms};
 use crate::base::money::{Money, checked_sum};
-use crate::contract::balance::BalanceKey;
+use crate::contract::balance::{BalanceKey, BalanceKind};
 
 impl Terms<'_> {
     /// What was used of a balance when the cycle began.
@@ -21,13 +21,18 @@ impl Terms<'_> {
         self.used_of(balance).checked_add(self.used_later(balance))?.checked_add(own)
     }
 
+    /// The part of an `amount` that other cycles have left for this one. `None` on overflow.
+    pub fn unused_of(&self, balance: &BalanceKey, amount: Money) -> Option<Money> {
+        let left = amount.checked_sub(self.used_of(balance))?.checked_sub(self.used_later(balance).max(Money::ZERO))?;
+        let is_kept = self.input.keeps_draws && balance.kind != BalanceKind::Purchase;
+        Some(if is_kept { left.min(self.drawn.get(balance).copied().unwrap_or_default()) } else { left })
+    }
+
     /// What is left of an amount that is drawn from: bills of later cycles may have drawn of it before a correction,
     /// which still takes back nothing that the cycle's earlier bills drew. What came back later was not there yet.
     /// `drafts` have what comes back to it in the cycle itself. `None` on overflow.
     pub fn left_of(&self, balance: &BalanceKey, amount: Money, drafts: &[Draft<'_>]) -> Option<Money> {
-        let later = self.used_later(balance).max(Money::ZERO);
-        let left = amount.checked_sub(self.used_of(balance))?.checked_sub(later)?;
-        let drawn = self.drawn.get(balance).copied().unwrap_or_default();
+        let (left, drawn) = (self.unused_of(balance, amount)?, self.drawn.get(balance).copied().unwrap_or_default());
         let restored = self.restored(balance)?;
         if restored.is_zero() {
             return Some(left.max(drawn));

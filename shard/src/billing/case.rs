@@ -107,6 +107,8 @@ impl Case {
             until: Timestamp(i64::MAX),
             without_history: false,
             own_shortfalls: true,
+            keeps_draws: false,
+            overdrafts: Default::default(),
             settled: BTreeMap::new(),
             drawn: BTreeMap::new(),
             credited: Default::default(),

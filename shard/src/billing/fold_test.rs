@@ -348,6 +348,8 @@ fn strangers_have_no_bill() {
         until: Timestamp(i64::MAX),
         without_history: false,
         own_shortfalls: true,
+        keeps_draws: false,
+        overdrafts: Default::default(),
         settled: BTreeMap::new(),
         drawn: BTreeMap::new(),
         credited: Default::default(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::annual::year_terms::YearTerms;
 use crate::account::tree::Hierarchy;
-use crate::base::id::AccountId;
+use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::Money;
 use crate::base::rules::Rules;
 use crate::base::time::{CycleId, Period, Timestamp};
@@ -44,6 +44,8 @@ pub struct FoldInput<'a> {
     pub drawn: BTreeMap<BalanceKey, Money>,
     /// The amounts that credit notes of the cycle have returned. Credits and prepayments do not pay them again.
     pub credited: SettledAmounts,
+    /// The overdrafts of balances that bills of the cycle have charged, by clause. A later top-up does not pay them.
+    pub overdrafts: BTreeMap<ClauseId, Money>,
     /// The bill is made while the cycle still counts: minima and shortfalls wait for the one that closes it
     /// (docs/pricing/rules/bills.md). An estimate is not such a bill.
     pub interim: bool,
@@ -53,6 +55,8 @@ pub struct FoldInput<'a> {
     pub without_history: bool,
     /// What contract years are short of is in it also where that is a bill of its own.
     pub own_shortfalls: bool,
+    /// No credit, discount or prepayment pays more than the cycle's bills have drawn from it.
+    pub keeps_draws: bool,
     /// Payers that the cycle was billed to before, with how their bills were converted: a cycle's first bill settles
     /// it.
     pub settled: BTreeMap<AccountId, Option<Exchange>>,
@@ -122,6 +126,8 @@ pub enum FoldError {
          gives {supported}; to accept that, set `stages: {replacement}`"
     )]
     StageOrder { stated: String, supported: String, replacement: String },
+    #[error("{0}")]
+    UndecidedTax(String),
     #[error("account '{0}' has usage but does not belong to the hierarchy")]
     UnknownAccount(AccountId),
 }

@@ -44,6 +44,7 @@ pub fn of_group(input: &FoldInput<'_>, own: &ProForma) -> Result<Option<BillBody
         credited: Default::default(),
         drawn_later: Default::default(),
         year_terms: &[],
+        overdrafts: Default::default(),
         ..*input
     };
     let body = fold(&input)?.pop();

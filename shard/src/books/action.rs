@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::bank::bank_entry::{BankEntry, Placement, UndoStep};
+use super::cash::checkout::NewCheckout;
 use super::cash::instrument::Means;
 use super::cash::payment::{Direction, Notice, Payment, Route};
 use super::cash::reference::Reference;
@@ -265,6 +266,11 @@ pub enum PayerAction {
     Transfers(Vec<BankTransfer>),
     /// An action with its value date: the day on which the money really moved.
     Dated(Day, Box<PayerAction>),
+    /// Records the hosted page on which the payer can pay, in place of the one that was `closed` at the provider.
+    Checkout {
+        closed: Option<Box<str>>,
+        new: Option<NewCheckout>,
+    },
 }
 
 impl PayerAction {

@@ -61,6 +61,7 @@ impl Session<'_> {
                 self.pay_back(reference, *amount, *currency, *by_hand)
             }
             PayerAction::Buy(purchase) => self.buy(purchase),
+            PayerAction::Checkout { closed, new } => self.replace_checkout(closed.as_deref(), new.as_ref()),
             PayerAction::WriteOff { items } => self.write_off(items),
             PayerAction::Uphold { items } => self.uphold(items),
             PayerAction::Opening { name, amount, due } => self.open(name, *amount, *due),
@@ -364,7 +365,7 @@ impl Session<'_> {
                 format!("cash refunds to payer '{}' are on hold until {day}; release the hold first", self.around.name);
             return Err(Refusal::new(Reason::InUse, detail));
         }
-        self.use_reference(reference)?;
+        (!matches!(reference, Reference::Entry(_))).then(|| self.use_reference(reference)).transpose()?;
         let currency = self.currency_in(currency)?;
         let spare = self.payer.spare(currency);
         let most = if by_hand.is_some() { spare } else { self.may_be_sent(currency) };
@@ -573,7 +574,8 @@ impl Session<'_> {
     fn with_reference(&self, reference: &Reference) -> Result<Vec<&Payment>, Refusal> {
         name_in("reference", &reference.to_string())?;
         let hash = Some(reference.hash());
-        Ok(self.payer.payments.iter().filter(|own| own.reference.as_ref().map(Reference::hash) == hash).collect())
+        let valid = self.payer.payments.iter().filter(|payment| !payment.is_undone());
+        Ok(valid.filter(|own| own.reference.as_ref().map(Reference::hash) == hash).collect())
     }
 }
 

@@ -43,6 +43,9 @@ impl Event {
             },
             EventKind::Withheld { amount, currency, .. } => (RECEIVABLE, clearing(Route::Provider), amount, currency),
             EventKind::Fee { route, amount, currency, .. } => (CHARGES, clearing(route), amount, currency),
+            EventKind::Banked { route: route @ Route::Hand, amount, currency, .. } => {
+                (BANK_CLEARING, clearing(route), amount, currency)
+            }
             EventKind::BankEntry { amount, currency, .. } => ("Assets:Bank", BANK_CLEARING, amount, currency),
             EventKind::BankEntryPlaced { amount, currency, is_providers, is_undone, .. } => {
                 let amount = if is_undone { -amount } else { amount };
@@ -54,7 +57,8 @@ impl Event {
     }
 }
 
-fn clearing(route: Route) -> &'static str {
+/// The account that holds the money of a payment.
+pub fn clearing(route: Route) -> &'static str {
     match route {
         Route::Provider => "Assets:Clearing:Provider",
         Route::Bank => BANK_CLEARING,

@@ -21,3 +21,4 @@ pub mod revenue;
 pub mod sales;
 pub mod session;
 pub mod tasks;
+mod unbooked_bills;

@@ -52,6 +52,28 @@ pub struct Payer {
     pub used_names: Vec<u64>,
     /// A cycle, and an earlier one of whose charges its bill has set something off. Oldest first.
     pub set_offs: Vec<(CycleId, CycleId)>,
+    #[serde(skip)]
+    pub extension: PayerExtension,
+}
+
+/// The fields of machine version 4. They follow a packed payer, unless they have their defaults.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PayerExtension {
+    /// The number of bills that were issued before the first one in the ledger, once that is known.
+    pub unbooked_bills: Option<u64>,
+    /// The bills that credit notes have closed without any payment, in order.
+    pub credited_bills: Vec<u64>,
+    pub checkout: Option<OpenCheckout>,
+}
+
+/// The one hosted page on which a payer can pay.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpenCheckout {
+    /// The provider's id for the page.
+    pub id: Box<str>,
+    /// The id that its payment will have.
+    pub payment: PaymentId,
+    pub expires_at: Timestamp,
 }
 
 /// A payer's books between two changes, as [`Payer::pack`] has written them. Equal books have equal bytes.
@@ -144,7 +166,10 @@ impl PackedPayer<'_> {
     }
 
     pub(super) fn check(self) -> Result<Payer, postcard::Error> {
-        let (mut payer, positions): (Payer, Vec<Option<u8>>) = postcard::from_bytes(self.0)?;
+        let ((mut payer, positions), rest): ((Payer, Vec<Option<u8>>), _) = postcard::take_from_bytes(self.0)?;
+        if !rest.is_empty() {
+            payer.extension = postcard::from_bytes(rest)?;
+        }
         for (payment, at) in payer.payments.iter_mut().zip(positions) {
             let Some(at) = at else { continue };
             let own = payer.instruments.get(usize::from(at)).ok_or(postcard::Error::DeserializeBadEncoding)?;
@@ -182,7 +207,11 @@ impl Payer {
             Some(u8::try_from(at).expect("a payer has few instruments"))
         };
         let positions: Vec<Option<u8>> = self.payments.iter_mut().map(take_copy).collect();
-        postcard::to_allocvec(&(self, positions)).expect("a vector takes any number of bytes")
+        let packed = match self.extension == PayerExtension::default() {
+            true => postcard::to_allocvec(&(&self, positions)),
+            false => postcard::to_allocvec(&(&self, positions, &self.extension)),
+        };
+        packed.expect("a vector takes any number of bytes")
     }
 
     /// The books as the payer is shown them. A write-off is our own note and forgives nothing, so its bill is open.

@@ -16,7 +16,7 @@ use crate::base::id::{AccountId, Currency, Slot};
 use crate::base::money::Money;
 use crate::base::payment_terms::PaymentTerms;
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::MACHINE_VERSION;
+use crate::base::rules::{Feature, MACHINE_VERSION, supports};
 use crate::base::time::{CycleId, DAY, Timestamp};
 
 /// No amount in the books reaches this, 10^20 of a currency, so that no sum of a payer overflows.
@@ -123,9 +123,36 @@ impl<'a> Session<'a> {
             self.add_owed(item(ItemKey::Bill(number), payable, due));
             self.carry_forward(currency, due);
         } else if payable < Money::ZERO {
-            return self.payer.ledger.add(Item { reverses, ..item(ItemKey::Credit(number), -payable, day) });
+            self.payer.ledger.add(Item { reverses, ..item(ItemKey::Credit(number), -payable, day) });
         }
-        self.use_advances(&bill);
+        self.note_unbooked_bills();
+        match bill.reverses {
+            _ if payable >= Money::ZERO => self.use_advances(&bill),
+            Some(Reversal::Bill(credited)) => self.note_credited(credited),
+            _ => (),
+        }
+    }
+
+    fn note_unbooked_bills(&mut self) {
+        if supports(self.machine, Feature::UniversalLedger) {
+            self.payer.extension.unbooked_bills = self.payer.count_unbooked_bills();
+        }
+    }
+
+    /// Remembers a bill that its credit notes close without any payment, so that it never counts as paid.
+    fn note_credited(&mut self, number: u64) {
+        let (items, key) = (self.payer.ledger.items(), ItemKey::Bill(number));
+        let Some(bill) = self.payer.ledger.get(&key) else { return };
+        let notes = items.iter().filter(|item| item.reverses == Some(Reversal::Bill(number)));
+        let has_payment = items.iter().flat_map(|item| &item.matches).any(|(paid, ..)| *paid == key);
+        let is_credited = !has_payment && total(notes.map(|note| note.amount)) >= bill.amount;
+        let credited = &mut self.payer.extension.credited_bills;
+        if let Err(at) = credited.binary_search(&number)
+            && is_credited
+            && supports(self.machine, Feature::UniversalLedger)
+        {
+            credited.insert(at, number);
+        }
     }
 
     pub(super) fn add_owed(&mut self, item: Item) {
@@ -142,16 +169,18 @@ impl<'a> Session<'a> {
         self.fall();
         self.forget();
 
-        self.payer.queued = self.payer.queues(self.around.terms, self.around.clock);
+        self.payer.queued = self.payer.queues(self.around.terms, self.around.clock, self.machine);
         (self.payer, self.events)
     }
 
     /// The same, and then what is old leaves for a page.
-    pub fn finish_storing(self, page: PageId) -> ((Payer, Vec<EventKind>), Option<StoredPayments>) {
-        let (Surroundings { terms, clock, .. }, (mut payer, events)) = (self.around, self.finish());
+    pub fn finish_storing(mut self, page: PageId) -> ((Payer, Vec<EventKind>), Option<StoredPayments>) {
+        self.note_unbooked_bills();
+        let (Surroundings { terms, clock, .. }, machine, (mut payer, events)) =
+            (self.around, self.machine, self.finish());
         let stored = payer.store(page, terms, clock.today());
         if stored.is_some() {
-            payer.queued = payer.queues(terms, clock);
+            payer.queued = payer.queues(terms, clock, machine);
         }
         ((payer, events), stored)
     }
@@ -160,6 +189,7 @@ impl<'a> Session<'a> {
     /// dropped frees money, and money that is matched may leave a collection without a reason.
     pub(super) fn match_money(&mut self) {
         self.end_advances();
+        self.end_checkout();
         self.drop_stale_paybacks();
         for currency in self.payer.ledger.currencies() {
             self.settle(currency);

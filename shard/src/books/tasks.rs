@@ -6,10 +6,11 @@ use super::cash::payment::{Direction, Dispute, Payment, PaymentState, RefusalCla
 use super::cash::reference::Reference;
 use super::day::Day;
 use super::ledger::{Item, ItemKey, MEMORY_DAYS};
-use super::payer::{Payer, QueueTimes};
+use super::payer::{OpenCheckout, Payer, QueueTimes};
 use super::session::PayerClock;
 use crate::base::id::AccountId;
 use crate::base::payment_terms::{FreeMoney, PaymentTerms};
+use crate::base::rules::{Feature, supports};
 
 /// Banks return a debit within five banking days, so after twice as many days a statement must have shown it.
 const PENDING_DAYS_MAX: i32 = 10;
@@ -187,8 +188,8 @@ impl Task<'_> {
             Task::Terms("") => (
                 "terms",
                 String::new(),
-                "a bill is due, but the catalogue has no collection policy; add a policy under `terms` in the \
-                 catalogue"
+                "a bill is due and the payer has a payment method, but the catalogue has no collection policy; add a \
+                 policy under `terms` in the catalogue"
                     .to_owned(),
             ),
             Task::Terms(name) => (
@@ -249,8 +250,8 @@ impl Payer {
         tasks.extend(uncollected.map(|(day, item)| (unheld(day), Task::Uncollected(&item.key))));
 
         tasks.extend(self.terms.as_deref().filter(|name| *name != terms.name).map(|name| (Day(0), Task::Terms(name))));
-        let unattended = self.ledger.items().iter().filter(|_| self.terms.is_none() && terms.name.is_empty());
-        let first_due = unattended.filter(|item| item.is_open()).map(|item| item.due).min();
+        let could_collect = |item: &&Item| self.collector(item.currency, today).is_some();
+        let first_due = self.without_policy(terms).filter(could_collect).map(|item| item.due).min();
         tasks.extend(first_due.map(|day| (day, Task::Terms(""))));
 
         let by_hand = self.next_step(terms, today).filter(|(step, _)| step.by_hand);
@@ -278,6 +279,12 @@ impl Payer {
         let task = lacks_payout.then_some(Task::Payout).or(is_stuck.then_some(Task::Payback));
         tasks.extend(task.map(|task| (self.held_until(today).unwrap_or(Day(0)), task)));
         tasks
+    }
+
+    /// The open items of a payer whose catalogue has no collection policy.
+    fn without_policy(&self, terms: &PaymentTerms) -> impl Iterator<Item = &Item> {
+        let lacks_policy = self.terms.is_none() && terms.name.is_empty();
+        self.ledger.items().iter().filter(move |item| lacks_policy && item.is_open())
     }
 
     /// Whether a person has booked a transfer, and an import one at about that time which may be or contain it.
@@ -318,7 +325,7 @@ impl Payer {
     }
 
     /// From when on it stands in each queue, under all terms of its catalogue.
-    pub(super) fn queues(&self, all_terms: &[PaymentTerms], clock: PayerClock) -> QueueTimes {
+    pub(super) fn queues(&self, all_terms: &[PaymentTerms], clock: PayerClock, machine: u32) -> QueueTimes {
         let (terms, today) = (self.terms_of(all_terms), clock.today());
         let of_currency = |currency| {
             let collection = self.collections(terms, currency, today).iter().map(|own| own.plan_on).min();
@@ -338,10 +345,14 @@ impl Payer {
 
         let ends = self.holds.iter().map(|hold| hold.until).chain(self.advances.iter().map(|own| own.until));
         let days = payments.chain(step).chain(forgets).chain(ends);
-        let look = days.map(|day| clock.start_of(day)).chain(self.purchase.as_ref().map(|own| own.until)).min();
+        let checkout = self.extension.checkout.as_ref().map(OpenCheckout::ends_at);
+        let look = days.map(|day| clock.start_of(day)).chain(self.purchase.as_ref().map(|own| own.until));
+        let look = look.chain(checkout).min();
         let errand = self.payments.iter().filter_map(Payment::errand_at).min();
         let file = self.payments.iter().filter(|own| own.waits_for_file()).map(|own| own.changed_at).min();
-        let work = self.tasks(terms, today).iter().map(|(day, _)| *day).min();
+        // Earlier machine versions had a ledger without a policy only by mistake, and queued every such payer.
+        let unattended = self.without_policy(terms).filter(|_| !supports(machine, Feature::UniversalLedger));
+        let work = self.tasks(terms, today).iter().map(|(day, _)| *day).chain(unattended.map(|item| item.due)).min();
         let recall = (!self.pages.is_empty() && self.has_free_money()).then_some(Day(0).start());
         let opening = self.unpaid_openings().next().map(|_| Day(0).start());
         [look, errand, file, work.map(|day| clock.start_of(day)), recall, opening]

@@ -250,6 +250,7 @@ impl<'a> Compiler<'a> {
             pro_forma: self.pro_forma(hash)?,
             hash,
             basis: TermsBasis::default(),
+            address_gaps: Default::default(),
         })
     }
 

@@ -51,8 +51,8 @@ pub struct ContractDocument {
     pub extends: Option<String>,
     /// First billing cycle that this version applies to, such as `2024-09`.
     pub effective: CycleId,
-    /// Billing cycle at which this version ends. The end is exclusive, so this cycle is not covered. Default: the
-    /// contract has no end.
+    /// Billing cycle at which this version ends. The end is exclusive, so this cycle is not covered. Its tax
+    /// clauses and `bill_to` still apply. Default: the contract has no end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<CycleId>,
     /// First billing cycle of the first contract year. Prices with `period: contract_year` count their years from this

@@ -108,6 +108,7 @@ impl Compiler<'_> {
                 pro_forma: Vec::new(),
                 hash,
                 basis: Default::default(),
+                address_gaps: Default::default(),
             },
         })
     }

@@ -61,6 +61,7 @@ pub struct Contract {
     pub hash: [u8; 32],
     /// The facts that selected its shared terms.
     pub basis: super::shared::basis::TermsBasis,
+    pub address_gaps: super::shared::address_gaps::AddressGaps,
 }
 
 /// A billing group's terms.

@@ -376,6 +376,8 @@ pub struct BilledRoot {
     pub bills: Vec<BillHash>,
     /// What each of them asks for, in the same order.
     pub payables: Vec<Money>,
+    /// The positions of those that ask for nothing but change a tax. From machine version 4 on.
+    pub taxed_at_zero: Vec<u32>,
     /// The sales of marketplace sellers, each with the position of its bill, in order. From machine version 2 on.
     pub sales: Vec<(u32, Sale)>,
     /// What the bills take from or add to lasting balances of the contract.

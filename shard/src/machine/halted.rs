@@ -18,7 +18,7 @@ use super::encoding::snapshot::SlotsReader;
 use super::encoding::snapshot_slot::write_slot_with_checksums;
 use super::metering::target::account_of;
 use super::query::View;
-use super::state::{Blobs, LiveSlot, RootRow, SlotData, State};
+use super::state::{Blobs, LiveSlot, SlotData, State};
 use crate::base::id::{AccountId, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::CycleId;
@@ -168,15 +168,20 @@ impl View {
     }
 }
 
+impl SlotData {
+    /// Cycles whose bills could not be made, with their customers and the reasons.
+    pub fn unbillable(&self) -> impl Iterator<Item = (&AccountId, CycleId, &str)> {
+        self.roots.unpacked().flat_map(|(_, row)| {
+            row.cycles.unbillable.iter().map(|(cycle, failure)| (&row.hierarchy.root, *cycle, &*failure.reason))
+        })
+    }
+}
+
 impl View {
-    /// Cycles whose bills could not be made, with the reasons.
+    /// The same of all slots.
     pub fn unbillable(&self) -> Vec<(AccountId, CycleId, String)> {
-        let rows = self.slots.values().flat_map(|slot| slot.roots.unpacked().map(|(_, row)| row));
-        let of = |row: &RootRow| {
-            let own = row.cycles.unbillable.iter();
-            own.map(|(cycle, own)| (row.hierarchy.root.clone(), *cycle, own.reason.clone())).collect::<Vec<_>>()
-        };
-        rows.flat_map(of).collect()
+        let all = self.slots.values().flat_map(|slot| slot.unbillable());
+        all.map(|(customer, cycle, reason)| (customer.clone(), cycle, reason.to_owned())).collect()
     }
 }
 

@@ -134,6 +134,8 @@ pub fn simulate(simulation: &Simulation<'_>) -> Result<SimulationResult, Simulat
         interim,
         without_history: billed.iter().all(|body| body.cycle >= cycle),
         own_shortfalls: true,
+        keeps_draws: false,
+        overdrafts: Default::default(),
         ..after(source.input(), billed)
     };
     if input.without_history {

@@ -16,7 +16,7 @@ impl Compiler<'_> {
         if self.document.terms.is_empty() {
             self.problems.error(
                 &self.top.key("services"),
-                "the catalogue has sellers but no collection policy, so nothing would record what buyers pay",
+                "the catalogue has sellers but no collection policy, so nothing would collect from buyers",
                 "add a policy, such as `terms: [{ name: standard }]`",
             );
         }

@@ -97,8 +97,8 @@ pub struct CatalogueDocument {
     /// The display names and categories of services, for invoices and exports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<ServiceDocument>,
-    /// The collection policies. If the catalogue has at least one policy, its bills are posted to the receivables
-    /// ledger and collected. A payer uses the first policy unless you assign it another.
+    /// The collection policies. A payer uses the first policy unless you assign it another. Without a policy, bills
+    /// enter the receivables ledger but are not collected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub terms: Vec<PaymentTerms>,
     /// The migration waves by name, each `live` or `shadow`. The customers of a wave get shadow bills in every cycle

@@ -211,6 +211,7 @@ impl Machine {
             run: None,
             archive: hash,
             unpriced: None,
+            taxed_at_zero: Vec::new(),
             failure: None,
         };
         self.done(Command::Billed { slot: slot_of(root.as_str()), roots: vec![billed] });

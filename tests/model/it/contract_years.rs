@@ -90,5 +90,7 @@ fn customers_who_once_differed_agree() {
     for seed in [4_880, 6_195, 20_218, 43_009, 51_247, 59_074, 90_822] {
         live(2_000_000 + seed, None);
     }
-    live(3_054_393, None);
+    for seed in [856, 858, 1_467, 1_510, 1_868, 3_054_393] {
+        live(seed, None);
+    }
 }

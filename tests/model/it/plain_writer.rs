@@ -283,6 +283,8 @@ fn input<'a>(
         until,
         without_history,
         own_shortfalls,
+        keeps_draws: false,
+        overdrafts: Default::default(),
         settled,
         credited: Default::default(),
     }

@@ -90,6 +90,8 @@ impl Seller {
             until: Timestamp::END,
             without_history: false,
             own_shortfalls: true,
+            keeps_draws: false,
+            overdrafts: Default::default(),
             settled,
         })
         .unwrap();

@@ -189,6 +189,12 @@ impl Customer {
         Money(source.contract.unwrap().contract.clauses.iter().filter_map(|clause| Some(wallets.left(clause)?.0)).sum())
     }
 
+    /// The balance of the receivables ledger.
+    pub fn owed(&mut self) -> Money {
+        let books = self.view().payers(&root(), Some(&root()), (&self.machine.store, self.machine.stamp)).unwrap();
+        books[0].payer.ledger.balance(CATALOGUE.currency)
+    }
+
     /// The newest contract with another first clause.
     pub fn contract_with(&mut self, clause: Value) -> Value {
         self.record(format!("contract with {clause}"));
@@ -370,8 +376,19 @@ impl Customer {
         let (payables, postings) = (bodies.iter().map(|body| body.payable).collect(), postings(&bodies));
         let (bills, run) = (bodies.into_iter().map(|body| self.book(body)).collect(), run.map(|run| run.index));
         let (sales, unpriced, failure) = Default::default();
-        let billed =
-            BilledRoot { root: root(), cycle, bills, payables, sales, postings, run, archive, unpriced, failure };
+        let billed = BilledRoot {
+            root: root(),
+            cycle,
+            bills,
+            payables,
+            taxed_at_zero: Vec::new(),
+            sales,
+            postings,
+            run,
+            archive,
+            unpriced,
+            failure,
+        };
         self.machine.done(Command::Billed { slot: slot_of("acme"), roots: vec![billed] });
     }
 

@@ -8,6 +8,7 @@ mod face_value;
 mod invoices;
 mod paid_months;
 mod previews;
+mod receivables;
 mod recurring;
 mod rounding;
 mod stories;

@@ -36,6 +36,18 @@ fn random_customer(random: &mut SmallRng) -> Customer {
 }
 
 #[test]
+fn top_ups_keep_the_tax_that_their_prices_include() {
+    // Each top-up includes 1.60 of tax, and both together 3.21.
+    let mut tax = vat("19");
+    tax["included"] = json!(true);
+    let mut acme = rounding_by(json!({ "tax": "per_rate" }), &[tax]);
+    check([acme.top_up("10.04"), acme.top_up("10.04")], ["10.04"; 2]);
+    check([acme.uses("api", 50).close()], ["0"]);
+    let taxes = acme.accounts.iter().filter(|(account, _)| account.starts_with("Liabilities:Tax"));
+    check([Money(taxes.map(|(_, debit)| debit).sum())], ["-3.2"]);
+}
+
+#[test]
 fn the_rest_of_a_bill_is_what_its_proration_credit_has_left() {
     // The year costs 299.90 + 56.981 of tax. Its last 334 days are 274.429041, with 52.141518 of tax.
     for (mode, [bill, credit, rest]) in [

@@ -305,13 +305,20 @@ fn the_rules_hold_in_rare_years() {
         (2665, "proration credits at two tax rates and two exchange rates"),
         (3903, "a void of a purchase that is credited in full"),
         (4185, "a void after an earlier cycle has drawn a refill"),
+        (4813, "a void of a bill whose withheld credit note a later bill has released"),
+        (6345, "a correction that moves a coupon onto a fee that is returned and credited"),
         (6511, "a plan switch with one seat credited in full and one in part"),
         (7011, "a correction that lowers the refill of a credited prepayment"),
+        (7351, "a void of two credit notes, of which the second has the last cent"),
         (8048, "a credit note beside other charges' fractions of a cent"),
         (43284, "corrections that shift a prepayment while the proration credit's cycle is open"),
+        (44166, "a top-up after an invoiced overdraft"),
         (52861, "a credit note that moves to the successor of a fee credited in full"),
+        (55684, "an undone correction, with a credit and a credit note that has moved"),
+        (59716, "an undone correction of usage that a credited prepayment has paid"),
         (60514, "a credit that pays for two seats, one of which has a credit note"),
         (62539, "a void that drops a draw on a credited prepayment"),
+        (97124, "an undone correction, with a credit note that has moved and is withheld"),
     ] {
         println!("{story}");
         play_whole_year(seed);

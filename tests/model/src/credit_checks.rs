@@ -56,8 +56,14 @@ impl DifferentialTest {
 
     /// The model rates by the credited charges, and by the postings with which `new` bills have moved credit notes.
     pub(crate) fn note_credited(&mut self, root: &str, cycle: Cycle, new: &[BillBody]) {
-        let (documents, [mut issued, mut moved]) = (self.documents_of(root, cycle), <[CreditedCharges; 2]>::default());
+        let documents = self.documents_of(root, cycle);
+        let [mut issued, mut moved, mut before_withholding] = <[CreditedCharges; 3]>::default();
         for body in &documents {
+            let is_withheld = |payer: &str| body.already_refunded > Money::ZERO && body.payer.as_str() == payer;
+            for (key, gain) in moved.iter().filter(|((payer, .., fee), _)| is_withheld(payer) && fee.is_none()) {
+                let most = before_withholding.entry(key.clone()).or_default();
+                *most = gain.max(most).clone();
+            }
             for (line, item) in
                 body.lines.iter().filter(|line| is_credit(line)).filter_map(|line| Some((line, body.item(line)?)))
             {
@@ -85,7 +91,8 @@ impl DifferentialTest {
             let gain = gains.entry((payer, series, sku)).or_default();
             let change = amount.clone().max(-&*gain);
             *gain += change.clone().min(whole(0));
-            *issued.entry(key.clone()).or_default() += change;
+            let withheld = before_withholding.get(key).filter(|gain| **gain > change);
+            *issued.entry(key.clone()).or_default() += withheld.cloned().unwrap_or(change);
         }
         for ((payer, ..), amount) in &mut issued {
             *amount = rounded(

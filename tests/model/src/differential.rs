@@ -223,6 +223,7 @@ impl DifferentialTest {
             run,
             archive,
             unpriced: None,
+            taxed_at_zero: Vec::new(),
             failure: None,
         };
         self.issued.entry((root.to_owned(), cycle)).or_default().extend(bodies.iter().cloned());

@@ -237,6 +237,7 @@ impl DifferentialTest {
             run: Some(index),
             archive: None,
             unpriced: None,
+            taxed_at_zero: Vec::new(),
             failure: None,
         };
         self.machine.done(Command::Billed { slot: slot_of(root), roots: vec![billed] });

@@ -136,7 +136,7 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
         let unpaid = format!(", {} {} unpaid", envelope.unpaid, body.currency);
         let status = match envelope.payment_status.as_str() {
             "" | "untracked" => String::new(),
-            "paid" => ": paid".to_owned(),
+            settled @ ("paid" | "credited") => format!(": {settled}"),
             other => format!(": {}{unpaid}", other.replace('_', " ")),
         };
         out.line(&format!("due {}{status}", envelope.due));

@@ -43,7 +43,8 @@ pub enum BankCommand {
         /// Bills or other ledger items to apply the money to first
         #[arg(value_name = "ITEM")]
         items: Vec<String>,
-        /// Match the entry to this customer, identified by the ID of its root account
+        /// Match the entry to this customer, identified by the ID of its root account. An outgoing entry is a cash
+        /// refund
         #[arg(long, value_name = "ACCOUNT", required_unless_present_any = ["other", "provider", "payment", "file", "undo"])]
         customer: Option<AccountId>,
         /// ID of the payer account. Defaults to the customer's root account
@@ -231,7 +232,9 @@ async fn import(
         table(&all.entries, out);
     }
     if let Some(entry) = all.entries.iter().find(|entry| entry.state == "unplaced") {
-        let owner = if entry.amount.starts_with('-') { "--payment ID" } else { "--customer ACCOUNT" };
+        let returned =
+            if entry.amount.starts_with('-') { "\n      or, for a returned debit: --payment ID" } else { "" };
+        let owner = format!("--customer ACCOUNT{returned}");
         out.next(&format!("reckoner bank place {} {owner}\n      or, for other money: --other", shell_word(&entry.id)));
     }
     sent

@@ -185,7 +185,6 @@ fn show_ageing(report: &AgeingReport, out: &Out) {
     }
     if report.currencies.is_empty() {
         out.line("no open invoices");
-        out.say("only bills that were issued under a collection policy (`terms` in the catalogue) are tracked");
     }
     for own in &report.currencies {
         out.line(&format!(

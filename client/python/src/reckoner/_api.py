@@ -2949,8 +2949,7 @@ class Api:
         return paginate(lambda token: self.events_list_watches(customer, page_size=page_size, page_token=token), "watches")
 
     def receivables_ageing(self, *, top: int | None = None) -> AgeingReport:
-        """Sums up the open invoices of all payers by how long they are overdue. Only invoices in the receivables ledger
-        count, so the catalogue needs a collection policy. Roles: reader, billing, auditor."""
+        """Sums up the open invoices of all payers by how long they are overdue. Roles: reader, billing, auditor."""
         return decode(AgeingReport, self._call("GET", "/v1/receivables", {}, {"top": top}))
 
     def receivables_list_open_invoices(self, *, state: str | None = None, min_days_overdue: int | None = None, currency: str | None = None, page_size: int | None = None, page_token: str | None = None) -> ListOpenInvoicesReply:
@@ -2973,7 +2972,7 @@ class Api:
 
     def collection_create_checkout(self, customer: str | int, payer: str | int, *, purpose: str | None = None, return_url: str | None = None, currency: str | None = None) -> Checkout:
         """Creates a page at the payment provider on which a payer saves a card, or pays its open bills and saves the
-        card. Requires Stripe. Roles: billing, customer."""
+        card. It first closes the payer's earlier payment page. Requires Stripe. Roles: billing, customer."""
         return decode(Checkout, self._call("POST", "/v1/customers/{customer}/payers/{payer}/checkouts", {"customer": customer, "payer": payer}, {}, {"purpose": purpose, "return_url": return_url, "currency": currency}))
 
     def collection_complete_checkout(self, customer: str | int, payer: str | int, id: str | int) -> Checkout:

@@ -40,7 +40,7 @@ pub enum BillDetail {
 
 impl Entry {
     pub fn is_relevant(event: &Event) -> bool {
-        matches!(event.kind, EventKind::BillIssued { .. })
+        matches!(event.kind, EventKind::BillIssued { .. } | EventKind::Banked { .. })
             || open_amount(event).is_some()
             || event.journal_entry().is_some_and(|posting| !posting.amount.is_zero())
     }

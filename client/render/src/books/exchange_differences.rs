@@ -1,4 +1,5 @@
-//! Finds the gain or loss when a payment or a credit settles an invoice that was booked at another exchange rate.
+//! Finds the gain or loss when a payment or a credit settles an invoice that was booked at another exchange rate,
+//! and when a payment reaches the bank on another day than it was recorded for.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +10,7 @@ use super::transactions::{Transaction, of_exchange_difference};
 use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
+use reckoner_shard::books::journal::{RECEIVABLE, clearing};
 use reckoner_shard::books::ledger::ItemKey;
 use reckoner_shard::books::notify::event::EventKind;
 
@@ -35,7 +37,28 @@ pub(super) fn exchange_differences<'e>(
         let matches = matches(&history.entries, history.currency, bills);
         for (entry, moved) in matches.into_iter().filter(|(entry, _)| period.contains(entry.day())) {
             let gain = moved.value(history.currency, conversion)?;
-            all.push((entry, of_exchange_difference(entry, gain, [conversion.currency, history.currency])));
+            all.push((
+                entry,
+                of_exchange_difference(entry, (RECEIVABLE, gain), [conversion.currency, history.currency]),
+            ));
+        }
+    }
+
+    let mut recorded_on = BTreeMap::new();
+    for entry in entries {
+        match entry.event.kind {
+            EventKind::Payment(ref payment) => _ = recorded_on.insert(payment.id, entry.date),
+            EventKind::Banked { payment, route, amount, currency }
+                if period.contains(entry.day()) && options.converts_from(currency) =>
+            {
+                let value = |day| conversion.convert((amount, currency), RateSource::of_day(day));
+                let gain = Money(value(entry.date)?.0 - value(*recorded_on.get(&payment).unwrap_or(&entry.date))?.0);
+                all.push((
+                    entry,
+                    of_exchange_difference(entry, (clearing(route), gain), [conversion.currency, currency]),
+                ));
+            }
+            _ => (),
         }
     }
     Ok(all)

@@ -10,7 +10,6 @@ use reckoner_shard::billing::body::bill::{Line, LineKind, Source};
 use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::billing::sales::is_proceeds;
 use reckoner_shard::books::day::Day;
-use reckoner_shard::contract::document::ClauseDocument;
 use reckoner_shard::contract::document_tax::TaxTreatment;
 use reckoner_shard::pricing::order::Stage;
 
@@ -130,15 +129,13 @@ fn by_service(invoice: &Invoice) -> BTreeMap<&str, ServiceLines> {
 }
 
 impl TaxAmount {
-    /// Looks the rate up in the bill's contract. `None` if an earlier contract had it.
-    pub fn name_in_contract(&self, invoice: &Invoice) -> Option<TaxName> {
-        let clauses = invoice.contract.iter().flat_map(|contract| &contract.clauses);
-        let mut rates =
-            clauses.flat_map(|clause| if let ClauseDocument::Tax(tax) = clause { &tax.rates[..] } else { &[] });
-        let rate = match self.rate.is_zero() {
-            true => invoice.zero_rate(&self.text)?,
-            false => rates.find(|rate| rate.text() == self.text)?,
+    /// Looks the rate up in the terms that the bill names, or in those of the earlier bills that have been read.
+    pub fn known_name(&self, invoice: &Invoice) -> Option<TaxName> {
+        let of_terms = match self.rate.is_zero() {
+            true => invoice.zero_rate(&self.text),
+            false => invoice.tax_rates().find(|rate| rate.text() == self.text),
         };
+        let rate = of_terms.or_else(|| invoice.amends.earlier_rates.get(&self.text))?;
         let treatment = match rate.treatment.unwrap_or(TaxTreatment::ZeroRated) {
             _ if !self.rate.is_zero() => "standard",
             TaxTreatment::ZeroRated => "zero_rated",
@@ -153,17 +150,15 @@ impl TaxAmount {
         })
     }
 
-    /// The same, or else the parts of the text on the bill, where the jurisdiction stands in parentheses.
+    /// The same, or else the whole text on the bill as its name.
     pub fn name(&self, invoice: &Invoice) -> TaxName {
-        self.name_in_contract(invoice).unwrap_or_else(|| {
-            let parts = self.text.strip_suffix(')').and_then(|text| text.rsplit_once(" ("));
-            let (name, jurisdiction) = parts.unwrap_or((&self.text, ""));
+        self.known_name(invoice).unwrap_or_else(|| {
             let treatment = match (self.text.is_empty(), self.rate.is_zero()) {
                 (true, _) => "untaxed",
                 (false, true) => "zero_rated",
                 (false, false) => "standard",
             };
-            TaxName { jurisdiction: jurisdiction.to_owned(), name: name.to_owned(), treatment }
+            TaxName { jurisdiction: String::new(), name: self.text.clone(), treatment }
         })
     }
 }

@@ -13,6 +13,7 @@ use super::exchange::converted_back;
 use super::sums::Sums;
 use super::tax::{REVERSE_CHARGE, TaxAmount, TaxBasis, TaxName, depends_on_earlier_bills, tax_amounts};
 use crate::invoice::issued::Invoice;
+use crate::invoice::summary::voided_bill;
 
 pub(super) struct TaxSums {
     pub basis: TaxBasis,
@@ -46,20 +47,23 @@ impl TaxSums {
         for amount in amounts {
             match self.name(&amount, invoice, detail) {
                 Ok(name) if self.by_buyer && name.treatment != REVERSE_CHARGE => {}
+                Ok(_) if self.by_buyer && detail < BillDetail::History && reversing(invoice, &amount).is_some() => {
+                    return Ok(Some(BillDetail::History));
+                }
                 Ok(_) if self.by_buyer && detail == BillDetail::Lines => return Ok(Some(BillDetail::Terms)),
                 Ok(name) => rows.push((name, amount)),
                 Err(needed) => return Ok(Some(needed)),
             }
         }
         for (TaxName { jurisdiction, name, treatment }, amount) in rows {
-            let key = match invoice.bill_to().filter(|_| self.by_buyer) {
-                _ if !self.by_buyer => [jurisdiction, name, amount.rate.percent(), treatment.to_owned()],
-                buyer => {
-                    let [tax_id, country] =
-                        [buyer.and_then(|to| to.tax_id.clone()), buyer.and_then(|to| to.country.clone())];
-                    let tax_id = tax_id.unwrap_or_default().replace([' ', '.', '-'], "").to_uppercase();
-                    [tax_id, country.unwrap_or_default(), invoice.payer_name().to_owned(), String::new()]
-                }
+            let key = if self.by_buyer {
+                let earlier = reversing(invoice, &amount).and_then(|bill| bill.amends.buyer.as_ref());
+                let buyer = earlier.or(invoice.bill_to()).cloned().unwrap_or_default();
+                let tax_id = buyer.tax_id.unwrap_or_default().replace([' ', '.', '-'], "").to_uppercase();
+                let name = buyer.name.unwrap_or_else(|| invoice.payer_name().to_owned());
+                [tax_id, buyer.country.unwrap_or_default(), name, String::new()]
+            } else {
+                [jurisdiction, name, amount.rate.percent(), treatment.to_owned()]
             };
             let priced_in = invoice.exchange().map_or(invoice.body.currency, |exchange| exchange.from);
             let [base, tax] = [amount.base, amount.tax].map(|sum| converted_back(invoice, sum).unwrap_or_default().0);
@@ -78,14 +82,21 @@ impl TaxSums {
             amount.rate,
             contract.map(|version| format!("{version:?}")),
         );
-        match (amount.name_in_contract(invoice), self.names.get(&key), detail) {
+        match (amount.known_name(invoice), self.names.get(&key), detail) {
             (Some(name), _, BillDetail::Terms) => Ok(self.names.entry(key).insert_entry(name).get().clone()),
             (Some(name), ..) => Ok(name),
             (_, Some(name), BillDetail::Lines) => Ok(name.clone()),
             _ if amount.text.is_empty() => Ok(amount.name(invoice)),
             (.., BillDetail::Lines) => Err(BillDetail::Terms),
-            (.., BillDetail::Terms) if amount.rate.is_zero() => Err(BillDetail::History),
+            (.., BillDetail::Terms) => Err(BillDetail::History),
             _ => Ok(amount.name(invoice)),
         }
     }
+}
+
+/// The bill, or the one that it voids, if an amount takes back a sale of an earlier bill, as a proration credit does.
+/// That counts for the buyer of the sale. A credit note has that buyer itself.
+fn reversing<'i>(invoice: &'i Invoice, amount: &TaxAmount) -> Option<&'i Invoice> {
+    let (bill, sign) = voided_bill(invoice).map_or((invoice, 1), |voided| (voided, -1));
+    Some(bill).filter(|bill| bill.body.refund.is_none() && sign * amount.base.0 < 0)
 }

@@ -97,9 +97,13 @@ pub(super) fn of_payment(entry: &Entry, day: Day) -> Option<Transaction> {
     Some(Transaction { day, purpose: Purpose::Entry, postings: postings.into() })
 }
 
-/// The transaction that brings the receivable to the value of its open items. `gain` is in the first currency.
-pub(super) fn of_exchange_difference(entry: &Entry, gain: Money, currencies: [Currency; 2]) -> Transaction {
-    let sides = [(RECEIVABLE, gain), (EXCHANGE, -gain)];
+/// The transaction that brings an account to the value of its open items. `gain` is in the first currency.
+pub(super) fn of_exchange_difference(
+    entry: &Entry,
+    (account, gain): (&'static str, Money),
+    currencies: [Currency; 2],
+) -> Transaction {
+    let sides = [(account, gain), (EXCHANGE, -gain)];
     let postings = sides.map(|(account, amount)| Posting::of_value(Account::Fixed(account), amount, currencies));
     Transaction { day: entry.day(), purpose: Purpose::ExchangeDifference(currencies[1]), postings: postings.into() }
 }

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use reckoner_shard::base::money::{Money, Rate};
+use reckoner_shard::base::party::BillToDocument;
 use reckoner_shard::base::time::{CycleId, Period};
 use reckoner_shard::billing::body::bill::{BalanceChange, BillBody, Line, LineKind, Source};
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
@@ -24,6 +25,8 @@ pub(super) struct AmendmentSearch<'i> {
     zero_rates: BTreeMap<String, TaxRateDocument>,
     /// The service periods on the bills whose charges or taxes it lowers.
     periods: BTreeMap<String, Period>,
+    /// The recipient of the latest bill that charged what it changes.
+    buyer: Option<BillToDocument>,
     /// The numbers of the bills that charged what it changes.
     found: Vec<String>,
     /// Of a correction: the bill of its cycle's close, or else the last that is neither a correction nor a refund.
@@ -57,6 +60,7 @@ impl<'i> AmendmentSearch<'i> {
             lowered,
             zero_rates: BTreeMap::new(),
             periods: BTreeMap::new(),
+            buyer: None,
             invoice,
             returned,
             found,
@@ -131,6 +135,7 @@ impl<'i> AmendmentSearch<'i> {
             let is_amended = has_usage || has_payment || is_lowered || self.returned.len() < open;
             if is_amended {
                 self.found.push(bill.number.clone());
+                self.buyer = self.buyer.take().or_else(|| bill.bill_to().cloned());
             }
             for (service, name) in zero_rate_lines(&bill.body) {
                 self.zero_rates.extend(bill.zero_rate(name).map(|rate| (service.to_owned(), rate.clone())));
@@ -150,8 +155,8 @@ impl<'i> AmendmentSearch<'i> {
         let mut all: Vec<String> = self.found.into_iter().chain(self.regular).collect();
         all.sort_by(|one, other| order(one).cmp(&order(other)));
         all.dedup();
-        let (zero_rates, periods) = (self.zero_rates, self.periods);
-        (AmendedBills { all, original, zero_rates, periods, ..AmendedBills::default() }, self.invoice_numbers)
+        let (zero_rates, periods, buyer) = (self.zero_rates, self.periods, self.buyer);
+        (AmendedBills { all, original, zero_rates, periods, buyer, ..AmendedBills::default() }, self.invoice_numbers)
     }
 
     fn add_periods(&mut self, bill: &Invoice) {

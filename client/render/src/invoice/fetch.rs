@@ -16,6 +16,7 @@ use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::billing::body::bill::{LineKind, Source};
 use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::books::fee_shares::{fee_shares, has_dated_discount};
 use reckoner_shard::contract::document::ContractDocument;
@@ -39,20 +40,55 @@ impl InvoiceReader {
 
     /// A customer's bill with this id or invoice number, ready to be printed.
     pub async fn one(&self, customer: &AccountId, number: &str) -> Result<Invoice, Error> {
+        let mut invoice = self.with_amended(customer, number).await?;
+        invoice.amends.remaining_credit = remaining_credit::read(&self.client, &self.offload, &invoice).await?;
+        (invoice.amends.settlement, invoice.amends.creditor_id) = payment::read(&self.client, &invoice).await?;
+        Ok(invoice)
+    }
+
+    /// The same without its balances and its payment, for the accounting reports.
+    #[doc(hidden)]
+    pub async fn with_amended(&self, customer: &AccountId, number: &str) -> Result<Invoice, Error> {
         let request = ShowBillsRequest { number: number.to_owned(), ..ShowBillsRequest::default() };
         let found = self.all(customer, request).await?.pop();
         let mut invoice = found.ok_or_else(|| {
             Error::invalid(format!("'{customer}' has no bill {number}; list the customer's bills to find the number"))
         })?;
         (invoice.amends, invoice.invoice_numbers) = self.amended_by(customer, &invoice, None).await?;
-        invoice.amends.remaining_credit = remaining_credit::read(&self.client, &self.offload, &invoice).await?;
-        (invoice.amends.settlement, invoice.amends.creditor_id) = payment::read(&self.client, &invoice).await?;
         // A void is printed from the document that it cancels.
         if let Some(voided) = invoice.refunds.as_mut().filter(|_| invoice.body.is_void()) {
             voided.amends = self.amended_by(customer, voided, None).await?.0;
             invoice.amends.zero_rates = voided.amends.zero_rates.clone();
         }
         Ok(invoice)
+    }
+
+    /// Finds the rates of the taxes that a bill takes back and that its own terms lack, in its payer's other bills.
+    #[doc(hidden)]
+    pub async fn find_earlier_rates(&self, invoice: &mut Invoice) -> Result<(), Error> {
+        let taxes = invoice.body.lines.iter().filter(|line| line.kind() == LineKind::Tax);
+        let mut missing = BTreeSet::from_iter(taxes.filter_map(|line| match &line.source {
+            Source::Clause { text, .. } => Some(text.to_string()),
+            _ => None,
+        }));
+        missing.retain(|text| invoice.tax_rates().all(|rate| rate.text() != *text));
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let (customer, payer) = (&invoice.body.root, &invoice.body.payer);
+        let listed = self.client.list_bills(customer, Some(payer), None).await?;
+        let cycles = BTreeSet::<CycleId>::from_iter(listed.iter().filter_map(|bill| bill.cycle.parse().ok()));
+        let (earlier, later) = (cycles.range(..=invoice.body.cycle).rev(), cycles.range(invoice.body.cycle.next()..));
+        for cycle in earlier.chain(later) {
+            let request = ShowBillsRequest { payer: payer.to_string(), cycle: cycle.to_string(), ..Default::default() };
+            let bills = self.alone(customer, request).await?;
+            let found = bills.iter().rev().flat_map(Invoice::tax_rates).filter(|rate| missing.remove(&rate.text()));
+            invoice.amends.earlier_rates.extend(found.map(|rate| (rate.text(), rate.clone())));
+            if missing.is_empty() {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Tells a bill, and the one that it credits, which days of earlier fees their discounts cover.

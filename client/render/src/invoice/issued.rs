@@ -84,6 +84,12 @@ pub struct AmendedBills {
     pub original: Option<String>,
     /// Their tax rates of 0, by service. The bill's own contract may not have them.
     pub zero_rates: BTreeMap<String, TaxRateDocument>,
+    /// The rates of earlier bills whose taxes it takes back, by their texts. Only the tax reports read them.
+    #[doc(hidden)]
+    pub earlier_rates: BTreeMap<String, TaxRateDocument>,
+    /// The recipient of the latest of them. Only the list of reverse-charge sales reads it.
+    #[doc(hidden)]
+    pub buyer: Option<BillToDocument>,
     /// The service periods on those of its own cycle, by service.
     pub periods: BTreeMap<String, Period>,
     /// The credit that they and the bill leave, in the currency of its lines. Only a compact invoice has it.
@@ -318,14 +324,15 @@ impl Invoice {
         reason.map_or(self.word("Refund").to_owned(), |reason| format!("{}: {reason}", self.word("Refund")))
     }
 
+    /// The tax rates in the terms that the bill names.
+    pub(crate) fn tax_rates(&self) -> impl Iterator<Item = &TaxRateDocument> {
+        let clauses = self.contract.iter().flat_map(|contract| &contract.clauses);
+        clauses.flat_map(|clause| if let ClauseDocument::Tax(tax) = clause { &tax.rates[..] } else { &[] })
+    }
+
     /// The contract's entry for a tax rate of 0, by its name on the bill.
     pub fn zero_rate(&self, name: &str) -> Option<&TaxRateDocument> {
-        let taxes = self.contract.iter().flat_map(|contract| &contract.clauses).filter_map(|clause| match clause {
-            ClauseDocument::Tax(tax) => Some(&tax.rates),
-            _ => None,
-        });
-        taxes
-            .flatten()
+        self.tax_rates()
             .chain(self.amends.zero_rates.values())
             .find(|rate| rate.percent.parse() == Ok(Rate::ZERO) && rate.text() == name)
     }

@@ -39,6 +39,8 @@ fn settlement_in(reply: &SettlementReply) -> Option<Settlement> {
     let method = match reply.method.as_str() {
         "transfer" => SettlementMethod::Transfer,
         "card" => SettlementMethod::Card,
+        "none" if reply.settled_by == "payment" => SettlementMethod::Paid,
+        "none" if reply.settled_by == "credit" => SettlementMethod::Credited,
         "none" => SettlementMethod::NothingDue,
         "debit" => SettlementMethod::Debit(DebitNotice {
             amount: reply.amount.parse().ok()?,
@@ -54,8 +56,13 @@ fn settlement_in(reply: &SettlementReply) -> Option<Settlement> {
 /// The section *Payment* of the HTML page and the PDF.
 pub fn section(invoice: &Invoice) -> Vec<String> {
     // A bill of an older release that was printed without this section stays without it.
-    let had_none = !invoice.body.credit_rules().prints_details && invoice.seller.issuer.payment.is_empty();
-    if had_none { Vec::new() } else { terms(invoice) }
+    let rules = invoice.body.credit_rules();
+    let had_only_instructions = !rules.prints_details || is_closed(invoice) && !rules.prints_settlement;
+    if had_only_instructions && invoice.seller.issuer.payment.is_empty() { Vec::new() } else { terms(invoice) }
+}
+
+fn is_closed(invoice: &Invoice) -> bool {
+    matches!(invoice.payment_method(), SettlementMethod::Paid | SettlementMethod::Credited)
 }
 
 /// The payment terms (BT-20). Empty for a document that charges nothing.
@@ -63,12 +70,14 @@ pub fn terms(invoice: &Invoice) -> Vec<String> {
     let (prepaid, mut lines) = (invoice.amends.settlement.prepaid, Vec::new());
     let fact = |word, value: &str| format!("{}: {value}", invoice.word(word));
     let money = |amount| format!("{} {}", invoice.body.currency, labels::money(invoice, amount));
-    if !prepaid.is_zero() {
+    if !prepaid.is_zero() && !is_closed(invoice) {
         lines.push(fact("Already paid", &money(prepaid)));
         lines.push(fact("Left to pay", &money(Money(invoice.body.payable.0 - prepaid.0))));
     }
     match invoice.payment_method() {
         SettlementMethod::NothingDue => {}
+        SettlementMethod::Paid => lines.push(invoice.word("This invoice has been paid.").to_owned()),
+        SettlementMethod::Credited => lines.push(invoice.word("This invoice has been settled by a credit.").to_owned()),
         SettlementMethod::Transfer => lines.extend(invoice.seller.issuer.payment.iter().cloned()),
         SettlementMethod::Card => lines.push(invoice.word("This invoice is charged to your card.").to_owned()),
         SettlementMethod::Debit(debit) => {

@@ -179,6 +179,7 @@ async fn no_call_between_nodes_stops_one() {
         cycle,
         bills,
         payables: Vec::new(),
+        taxed_at_zero: Vec::new(),
         sales: Vec::new(),
         postings,
         run: None,

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, ready};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderValue, Request, Response, StatusCode};
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize};
 use tokio::time::Instant;
 
@@ -245,6 +245,9 @@ pub trait HostedPages: Send + Sync {
 
     /// The card and the payment of a page. Both lists are empty until the payer has finished.
     fn read_checkout<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<BookPage, String>>;
+
+    /// After `Ok`, the page takes no payment any more. It may have taken one before.
+    fn expire_checkout<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<(), String>>;
 }
 
 /// An `Err` means that no answer came that can be trusted: the call may or may not have had its effect.
@@ -311,7 +314,7 @@ impl HttpProvider {
         Ok(HttpProvider { base_url, authorization, outbound, pacer: Pacer::new(None), has_hosted_pages: false })
     }
 
-    /// Says whether the adapter also has `POST /checkouts` and `GET /checkouts/{id}`.
+    /// Says whether the adapter also has the calls under `/checkouts`.
     pub(crate) fn with_hosted_pages(self, has_hosted_pages: bool) -> HttpProvider {
         HttpProvider { has_hosted_pages, ..self }
     }
@@ -480,6 +483,14 @@ impl HostedPages for HttpProvider {
         Box::pin(async move {
             check_id(id)?;
             self.read_entries(&format!("/checkouts/{id}"), 0).await
+        })
+    }
+
+    fn expire_checkout<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async move {
+            check_id(id)?;
+            let head = Request::post(format!("{}/checkouts/{id}/expire", self.base_url)).header("content-length", 0);
+            json_of::<IgnoredAny>(&self.call(head, Bytes::new()).await?).map(drop)
         })
     }
 }

@@ -47,6 +47,7 @@ POST /payments/ID/void      return the payment's outcome, or cancel it permanent
 GET  /book?after=N          list up to 1,000 payment notifications after number N
 POST /checkouts             create a hosted page, on which a tester saves a card or pays
 GET  /checkouts/ID          list the notification of that page, once it is completed
+POST /checkouts/ID/expire   close that page
 
 GET  /payments              list all payments, each with order, sends, paid and outcome
 POST /payments/ID/events    add a notification, such as {"outcome": "returned", "class": "soft", "fee": "3.00"};
@@ -216,7 +217,8 @@ impl SandboxState {
         let order = order.ok_or_else(|| malformed("`token` must be tok_visa, tok_no_funds or tok_stolen"))?;
         let (location, mut is_received) = (HeaderValue::try_from(&checkout.return_url).map_err(malformed)?, false);
         let check_out = |book: &mut Book, now| {
-            is_received = book.check_out(order, now);
+            // The page may have been closed while its form was being read.
+            is_received = self.checkouts.lock().get(id, now).is_some() && book.check_out(order, now);
             Ok(Vec::new())
         };
         self.durably(check_out).await?;
@@ -261,6 +263,10 @@ impl SandboxState {
                 json(&AdapterPage { url: format!("http://{}{PAGES}{id}", self.address), id })
             }
             ("GET", ["checkouts", id]) => self.durably(|book, _| json(&book.first_notice(id).as_slice())).await,
+            ("POST", ["checkouts", id, "expire"]) => {
+                self.checkouts.lock().expire(id);
+                json(&serde_json::json!({}))
+            }
             ("GET", ["payments"]) => self.durably(|book, _| json(&book.payments())).await,
             ("POST", ["payments", id, "events"]) => {
                 let answer: Answer = parse(&body)?;

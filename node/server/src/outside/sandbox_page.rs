@@ -27,6 +27,10 @@ impl Checkouts {
         id
     }
 
+    pub fn expire(&mut self, id: &str) {
+        self.0.remove(id);
+    }
+
     pub fn get(&self, id: &str, now: i64) -> Option<&AdapterCheckout> {
         self.0.get(id).filter(|checkout| checkout.expires_at > now)
     }

@@ -20,6 +20,7 @@ use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::packed::{Pack as _, hash_bytes};
+use reckoner_shard::base::rules::{Feature, supports};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::body::bill::{BillBody, postings};
 use reckoner_shard::billing::body::codec;
@@ -389,6 +390,9 @@ fn fold(
     };
 
     let (run, postings, sales) = (task.run, postings(&bodies), billing::sales(resources, view, &bodies)?);
+    let numbers_zero_bills = supports(view.machine, Feature::TaxedZeroBills);
+    let taxed_at_zero = (0..).zip(&bodies).filter(|(_, body)| numbers_zero_bills && body.is_taxed_at_zero());
+    let taxed_at_zero = taxed_at_zero.map(|(position, _)| position).collect();
     let mut bills: Vec<(BillHash, Money)> = Vec::with_capacity(bodies.len());
     for body in bodies {
         let bytes = codec::encode(&body);
@@ -416,6 +420,7 @@ fn fold(
         run,
         archive,
         unpriced,
+        taxed_at_zero,
         failure: None,
     };
     if let Err(why) = check_size(&billed) {
@@ -462,6 +467,7 @@ fn failed(task: &FoldTask, why: String) -> FoldOutcome {
         run,
         archive: None,
         unpriced: None,
+        taxed_at_zero: Vec::new(),
         failure: Some(why),
     };
     FoldOutcome { digest: digest(&billed), billed, lacks_input: false }

@@ -16,6 +16,7 @@ use crate::billing::input::FoldInput;
 use crate::billing::rating::usage_stage::{ChargePart, Draw, PricedSeries};
 use crate::contract::balance::BalanceKey;
 use crate::pricing::order::Stage;
+use crate::pricing::rounding::RoundingRule;
 
 pub use super::funders::GOES_BACK;
 
@@ -85,6 +86,8 @@ fn already_refunded(input: &FoldInput<'_>, parts: &[ReturnedPart<'_>]) -> Option
         let all = checked_sum([posted.before, posted.later].iter().filter_map(|balances| balances.get(&key).copied()))?;
         let met =
             input.catalogue.rounding.of_line(posted.refunded_of(&key, (back, given))?.min(all.max(Money::ZERO)))?;
+        let excess = excess_return(input, payment, back.checked_sub(met)?.checked_add(all)?)?;
+        let met = met.checked_add(excess.min(back.min(all).checked_sub(met)?).max(Money::ZERO))?;
         let shared = returned.entry(payment.refunded()).or_default();
         shared.0 = shared.0.checked_add(back.checked_sub(met)?)?;
         shared.1 = shared.1.checked_add(given.checked_sub(posted.given_back(&key))?)?;
@@ -95,6 +98,23 @@ fn already_refunded(input: &FoldInput<'_>, parts: &[ReturnedPart<'_>]) -> Option
         Some((key, refunded))
     };
     returned.into_iter().map(refunded).chain(credited).collect()
+}
+
+/// The amount by which credit notes and automatic credits have `returned` more than a payment, unless that is rounding.
+/// A correction of the payment has to estimate its new automatic credits, which a coupon can make larger. `None` on
+/// overflow.
+fn excess_return(input: &FoldInput<'_>, payment: &BalanceKey, returned: Money) -> Option<Money> {
+    let paid = checked_sum([&input.balances, &input.drawn_later].iter().filter_map(|all| all.get(payment).copied()))?;
+    let (excess, rule) = (returned.checked_sub(paid)?, input.catalogue.rounding);
+    if excess <= Money::ZERO || !input.rules.caps_returns {
+        return Some(Money::ZERO);
+    }
+    let (payable, currency, decimals) = match payment.payer.as_ref().and_then(|payer| exchange_of(input, payer)) {
+        Some(exchange) => (exchange.converted(excess)?, exchange.to, exchange.decimals),
+        None => (excess, input.catalogue.currency, rule.decimals),
+    };
+    let step = RoundingRule { decimals: decimals.min(currency.minor_unit() as i32), ..rule }.step();
+    if payable.0 < 2 * step { Some(Money::ZERO) } else { rule.of_line(excess) }
 }
 
 /// Makes lines and postings of what comes back. Every step is `None` on overflow.

@@ -100,6 +100,18 @@ impl ContractVersion {
 }
 
 impl BillBody {
+    /// Whether it asks for nothing but changes the tax of some rate, which makes it a tax invoice.
+    pub fn is_taxed_at_zero(&self) -> bool {
+        let mut by_rate = BTreeMap::<_, i128>::new();
+        for line in self.lines.iter().take_while(|_| self.payable.is_zero()).filter(|line| line.kind() == LineKind::Tax)
+        {
+            if let Source::Clause { text, .. } = &line.source {
+                *by_rate.entry((text, line.rate)).or_default() += line.amount.0;
+            }
+        }
+        by_rate.values().any(|tax| *tax != 0)
+    }
+
     /// The contract that the bill was rated with, if `shared` terms of its catalogue were merged into the `own` one.
     pub fn merged_contract(
         &self,

@@ -12,6 +12,7 @@ use crate::base::id::{AccountId, BadId, CatalogueName, ClauseId, Currency, Group
 use crate::base::location::Location;
 use crate::base::money::{Money, Quantity, Rate, SCALE};
 use crate::base::packed::Unpacker;
+use crate::base::party::BillToDocument;
 use crate::base::residence::Residence;
 use crate::base::rules::machine_from_wire;
 use crate::base::time::{CycleId, Period, Timestamp};
@@ -74,7 +75,8 @@ impl Reader<'_> {
             Some(version) => {
                 let overrides = wire.has_overrides.then(|| wire.overrides.clone());
                 let residence = Residence::from_code(wire.residence).map_err(malformed)?;
-                let basis = TermsBasis { residence, location: Location::from_code(&wire.location), overrides };
+                let bill_to = BillToDocument::list_from_wire(&wire.bill_to).map_err(malformed)?;
+                let basis = TermsBasis { residence, location: Location::from_code(&wire.location), overrides, bill_to };
                 Some(ContractVersion { effective: cycle(version.effective)?, hash: hash(&version.hash)?, basis })
             }
             None => None,

@@ -11,6 +11,7 @@ use super::tables::{Strings, Table, Tables};
 use super::wire::{self, BODY_FORMAT, Figures, stage_number, wide};
 use super::wire_values::{put_tier, put_wide, tier};
 use crate::base::packed::Unpacker;
+use crate::base::party::BillToDocument;
 use crate::base::protobuf::{Fields as _, LongFields as _};
 use crate::base::rules::machine_to_wire;
 use crate::base::time::CycleId;
@@ -194,6 +195,9 @@ fn put_own_fields(out: &mut Vec<u8>, bill: &BillBody, figures: &Figures) {
         contract.basis.overrides.iter().flatten().for_each(|id| out.delimited(body::OVERRIDES, id.as_bytes()));
         if !contract.basis.location.is_empty() {
             out.delimited(body::LOCATION, contract.basis.location.code().as_bytes());
+        }
+        if !contract.basis.bill_to.is_empty() {
+            out.delimited(body::BILL_TO, &BillToDocument::list_to_wire(&contract.basis.bill_to));
         }
     }
 }

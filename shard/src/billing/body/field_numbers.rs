@@ -34,6 +34,7 @@ pub mod body {
     pub const HAS_OVERRIDES: u32 = 48;
     pub const OVERRIDES: u32 = 49;
     pub const LOCATION: u32 = 50;
+    pub const BILL_TO: u32 = 60;
 }
 
 /// Fields of `wire::Dimensions`.

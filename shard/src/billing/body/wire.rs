@@ -82,7 +82,7 @@ pub struct Body {
     pub item_figures: Vec<u8>,
     #[prost(bytes = "vec", tag = "46")]
     pub line_figures: Vec<u8>,
-    /// This and the next three fields are the contract's `TermsBasis`.
+    /// This and the next four fields are the contract's `TermsBasis`.
     #[prost(uint32, tag = "47")]
     pub residence: u32,
     #[prost(bool, tag = "48")]
@@ -91,6 +91,8 @@ pub struct Body {
     pub overrides: Vec<String>,
     #[prost(string, tag = "50")]
     pub location: String,
+    #[prost(bytes = "vec", tag = "60")]
+    pub bill_to: Vec<u8>,
 }
 
 /// The numbers of a bill's items and lines, packed in their order.

@@ -8,11 +8,26 @@ use super::stage_amount::USED_SINCE;
 use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::Money;
 use crate::billing::adjustments::funders::refill_stage;
-use crate::billing::body::bill::{Line, Source};
+use crate::billing::body::bill::{BillBody, Line, Source};
 use crate::billing::draft::Draft;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::pricing::document::RoundingAt;
+
+/// The overdrafts that the bills among some documents have charged, by clause.
+pub(in crate::billing) fn invoiced_overdrafts<'b>(
+    documents: impl Iterator<Item = &'b BillBody>,
+) -> BTreeMap<ClauseId, Money> {
+    let mut overdrafts = BTreeMap::<ClauseId, Money>::new();
+    for line in documents.filter(|body| body.refund.is_none()).flat_map(BillBody::rated_lines) {
+        if let Source::Clause { clause, text, .. } = &line.source
+            && **text == *USED_SINCE
+        {
+            overdrafts.entry(clause.clone()).or_default().0 += line.amount.0;
+        }
+    }
+    overdrafts
+}
 
 /// Charges what other bills drew of a return that this correction makes smaller, to the payer who got the return. A
 /// credit or a prepayment that is in force does that at its own stage; this serves all other funders.

@@ -49,6 +49,20 @@ impl Terms<'_> {
         refunded.checked_sub(later.min(beyond).min(refunded))
     }
 
+    /// The part of a prepayment's `amount` that the cycle can draw. Refunded use that a correction has reversed was
+    /// forfeited, so the cycle can draw it again even if nothing else is left. `None` on overflow.
+    pub(super) fn left_of_purchase(
+        &self,
+        (purchase, balance): (&BalanceKey, &BalanceKey),
+        amount: Money,
+        drafts: &[Draft<'_>],
+    ) -> Option<Money> {
+        let (left, reversed) = (self.left_of(balance, amount, drafts)?, self.posted_in_cycle(&purchase.reversed_use()));
+        // In a cycle with a refill, a smaller refill may have reversed the use, and that money is gone.
+        let can_return = self.input.rules.undoes_corrections && reversed.0 > 0 && self.restored(balance)?.is_zero();
+        Some(if can_return { left.max(self.posted_in_cycle(balance).checked_add(reversed)?) } else { left })
+    }
+
     /// The forfeited and the reversed use that all bills of the cycle post if they have `drawn` so much. Without the
     /// forfeit, new draws would pass for the refunded usage that was reversed. `None` on overflow.
     pub(super) fn refunded_use_postings(

@@ -214,7 +214,7 @@ impl<'a> Terms<'a> {
     /// The amount that a lasting discount can take off. A part that returns in this cycle is available at once, so that
     /// the discount moves to the new fee at a plan switch. `None` on overflow.
     fn left_of_discount(&self, balance: &BalanceKey, whole: Money, drafts: &[Draft<'_>]) -> Option<Money> {
-        let left = whole.checked_sub(self.used_of(balance))?.checked_sub(self.used_later(balance).max(Money::ZERO))?;
+        let left = self.unused_of(balance, whole)?;
         left.max(self.drawn.get(balance).copied().unwrap_or_default()).checked_sub(change_of(balance, drafts)?)
     }
 
@@ -308,7 +308,8 @@ impl<'a> Terms<'a> {
 
         // No more than the cycle's earlier bills left in the balance beyond what this one does.
         let less = own.checked_sub(*earlier).ok_or_else(overflow)?;
-        let amount = self.round(missing.min(less)).ok_or_else(overflow)?;
+        let kept = self.overdraft_before_top_up(clause);
+        let (amount, missing) = (self.round(missing.min(less)).ok_or_else(overflow)?.max(kept), missing.max(kept));
         if amount <= Money::ZERO {
             return Ok(());
         }
@@ -316,6 +317,13 @@ impl<'a> Terms<'a> {
         self.charge_one(clause, owner, clause.id.as_str(), derived(clause, line), drafts)?;
         let index = Draft::index_of(self.payer_of(owner), drafts);
         drafts[index].draw(balance, self.used_of(balance), -amount).ok_or_else(overflow)
+    }
+
+    /// The overdraft of a clause's balance that the cycle has invoiced, if it has had a top-up since an invoice.
+    fn overdraft_before_top_up(&self, clause: &Clause) -> Money {
+        let has_top_up = || !self.contract.invoiced.of(clause.id.as_str(), self.cycle).is_empty();
+        let overdraft = self.input.overdrafts.get(&clause.id);
+        overdraft.filter(|_| self.input.rules.keeps_invoiced_overdrafts && has_top_up()).copied().unwrap_or_default()
     }
 
     /// Settles charges from what was paid in advance: a line of the discount and a line of what was drawn for each
@@ -341,7 +349,8 @@ impl<'a> Terms<'a> {
         // A correction takes back nothing that the cycle's earlier bills drew, except for a shortfall.
         let of_shortfalls = BalanceKey::prepaid_shortfalls(&clause.id);
         let unused = Money(available.0 - self.used_of(&balance).0 - self.used_later(&balance).0.max(0));
-        let left = self.left_of(&balance, available, drafts).ok_or_else(overflow)?;
+        let refilled = Money(available.0 + self.overdraft_before_top_up(clause).0);
+        let left = self.left_of_purchase((&purchase, &balance), refilled, drafts).ok_or_else(overflow)?;
         let left = unused.max(Money(left.0 - self.drawn.get(&of_shortfalls).map_or(0, |drawn| drawn.0)));
 
         let group: Vec<usize> = (0..drafts.len()).collect();

@@ -66,7 +66,9 @@ impl Terms<'_> {
             for base in &bases {
                 let (service, mut added) = (base.service.as_str(), Ok(()));
                 let line = base.line((clause, tax));
-                let invoiced = match has_invoiced && base.within.is_none() {
+                let invoiced = match has_invoiced
+                    && (base.within.is_none() || self.input.rules.keeps_included_tax_rounding)
+                {
                     true => take_invoiced(self.input, (draft, exchange.as_ref()), Some((service, &line)), base.amount),
                     false => Some(Invoiced::default()),
                 };

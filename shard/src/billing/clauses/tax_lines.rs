@@ -76,8 +76,12 @@ impl TaxLines {
         }
         if let Some(included) = included {
             let source =
-                Source::Clause { clause: clause.clone(), text: text.clone(), base: gross, tier: None, drawn: true };
-            *base = gross.checked_sub(share(included)?)?;
+                Source::Clause { clause: clause.clone(), text: text.clone(), base: *base, tier: None, drawn: true };
+            let of_invoiced = match included == rate {
+                true => invoiced.rounded,
+                false => self.tax_of(invoiced.exact, included, included)?,
+            };
+            *base = base.checked_sub(share(included)?)?.checked_sub(of_invoiced)?;
             let within = Line { source, rate: None, amount: -tax.amount, ..tax.clone() };
             [tax, within].into_iter().for_each(take);
         } else {

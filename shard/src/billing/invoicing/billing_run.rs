@@ -432,6 +432,7 @@ mod tests {
             contract: None,
             residence: Default::default(),
             location: Default::default(),
+            bill_to: Vec::new(),
             machine: 1,
             is_shadow: false,
         };

@@ -81,6 +81,8 @@ pub struct Inputs {
     pub contract: Option<(u32, Hash)>,
     pub residence: crate::base::residence::Residence,
     pub location: crate::base::location::Location,
+    /// As in [`crate::contract::shared::basis::TermsBasis`].
+    pub bill_to: Vec<crate::base::party::BillToDocument>,
     /// Version of the machine.
     pub machine: u32,
     /// The cycle's bills charge nobody: they get no invoice number, are not booked and raise no event.

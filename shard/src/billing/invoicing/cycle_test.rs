@@ -21,6 +21,7 @@ fn inputs() -> Inputs {
         contract: None,
         residence: Default::default(),
         location: Default::default(),
+        bill_to: Vec::new(),
         machine: 1,
         is_shadow: false,
     }

@@ -19,6 +19,7 @@ use crate::billing::body::bill::{
     UnpricedReason, UnpricedUsage, drawn,
 };
 use crate::billing::body::codec::{body_hash, encode};
+use crate::billing::clauses::deficit::invoiced_overdrafts;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::open_items::invoiced::credited_amounts;
 use crate::contract::balance::BalanceKind;
@@ -260,7 +261,8 @@ pub fn after<'a>(input: FoldInput<'a>, billed: &[BillBody]) -> FoldInput<'a> {
     let cycle = input.cycle;
     let (settled, drawn) = (settled(billed, cycle), drawn(billed, |own| own == cycle));
     let of_cycle = billed.iter().filter(|body| body.cycle == cycle && input.rules.has_open_items());
-    FoldInput { settled, drawn, credited: credited_amounts(of_cycle), ..input }
+    let (credited, overdrafts) = (credited_amounts(of_cycle.clone(), input.rules), invoiced_overdrafts(of_cycle));
+    FoldInput { settled, drawn, credited, overdrafts, ..input }
 }
 
 /// How the first bills of a cycle were converted, by payer: later ones are converted alike.

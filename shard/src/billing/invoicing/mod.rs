@@ -15,6 +15,7 @@ mod requests;
 pub(crate) mod run_documents;
 pub(crate) mod stated_order;
 pub mod unbillable;
+pub(crate) mod undecided_tax;
 pub mod void;
 
 #[cfg(test)]

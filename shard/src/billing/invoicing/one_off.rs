@@ -95,6 +95,7 @@ impl OneOff {
             settled,
             year_terms,
             interim,
+            overdrafts: Default::default(),
             ..*input
         };
         let bodies = fold(&input).map_err(|error| error.to_string())?;

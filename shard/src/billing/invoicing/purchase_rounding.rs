@@ -65,13 +65,16 @@ pub(super) fn post_rounding(input: &FoldInput<'_>, invoice: &mut BillBody) -> Op
         }
     }
 
-    // An included tax changes no payable.
-    let is_included = |line: &Line| {
-        let offsets = |other: &Line| other.item == line.item && other.rate.is_none();
-        of_stage(Stage::Tax).any(offsets)
-    };
+    // An included tax changes no payable. The line that takes it off again has the gross amount as its base.
+    let offset_of = |line: &Line| of_stage(Stage::Tax).find(|other| other.item == line.item && other.rate.is_none());
+    for line in of_stage(Stage::Tax).filter(|line| line.rate.is_some() && input.rules.keeps_included_tax_rounding) {
+        if let Some(Source::Clause { base: gross, .. }) = offset_of(line).map(|offset| &offset.source) {
+            let keys = keys(input, terms, Some((&invoice.item(line)?.series.service, line)))?;
+            postings.extend(keys.into_iter().zip([*gross, line.amount]));
+        }
+    }
     let mut taxes = Money::ZERO;
-    for line in of_stage(Stage::Tax).filter(|line| !is_included(line)) {
+    for line in of_stage(Stage::Tax).filter(|line| offset_of(line).is_none()) {
         let Source::Clause { base, .. } = line.source else { continue };
         let payable = terms.1.map_or(Some(line.amount), |exchange| exchange.payable(line.amount, Default::default()));
         taxes = taxes.checked_add(payable?)?;

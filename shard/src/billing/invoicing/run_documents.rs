@@ -10,6 +10,7 @@ use crate::base::rules::Rules;
 use crate::billing::adjustments::liability::with_liabilities;
 use crate::billing::adjustments::refund::limit_bills;
 use crate::billing::body::bill::{BillBody, Line, Source, drawn};
+use crate::billing::clauses::deficit::invoiced_overdrafts;
 use crate::billing::fold::fold;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::open_items::balances::amount_of;
@@ -17,6 +18,7 @@ use crate::billing::open_items::further_bill::postings_elsewhere;
 use crate::billing::open_items::invoiced::credited_amounts;
 use crate::billing::plans::plan_purchases::{plan_purchases, purchases_with};
 use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::pricing::order::Stage;
 
 /// A close, an estimate or a bill run.
 #[derive(Clone, Copy)]
@@ -43,14 +45,18 @@ impl RatingRun<'_> {
         }
         let of_valid_documents = input.drawn.clone();
         if credit_rules != input.rules || !voided.is_empty() {
-            input.credited = credited_amounts(earlier.iter().chain(voided));
+            input.credited = credited_amounts(earlier.iter().chain(voided), input.rules);
+            input.overdrafts = invoiced_overdrafts(earlier.iter().chain(voided));
             remember_postings(&mut input, voided);
         }
 
         let (mut bills, unpriced) = match kind {
             Kind::Purchase => (self.purchases(&input)?, 0),
             _ => {
-                let whole = fold(&input)?;
+                let mut whole = fold(&input)?;
+                if kind == Kind::Reissue && repeats_cycle(&input, &whole, earlier.iter().chain(voided)) {
+                    whole = fold(&FoldInput { keeps_draws: true, ..input.clone() })?;
+                }
                 let unpriced = whole.iter().map(|body| body.unpriced.len() as u32).sum();
                 (differences(&input, whole, (earlier, &hash_of))?, unpriced)
             }
@@ -104,6 +110,22 @@ impl RatingRun<'_> {
         bills.sort_by(|one, other| one.payer.cmp(&other.payer));
         Ok(bills)
     }
+}
+
+/// Whether a void rates the `whole` cycle with the documents and the usage that its `documents` had. A balance that
+/// has become free since the close must then not change the total.
+fn repeats_cycle<'b>(input: &FoldInput<'_>, whole: &[BillBody], documents: impl Iterator<Item = &'b BillBody>) -> bool {
+    let bills = Vec::from_iter(documents.filter(|bill| bill.refund.is_none()));
+    let usage = |bill: &BillBody| -> i128 {
+        bill.rated_lines().iter().filter(|line| line.stage == Stage::Usage).map(|line| line.amount.0).sum()
+    };
+    let terms = (input.rules.machine, input.catalogue.hash, input.contract.map(|contract| contract.hash));
+    let has_same_terms = |bill: &&BillBody| {
+        (bill.machine, bill.catalogue.hash, bill.contract.as_ref().map(|version| version.hash)) == terms
+    };
+    input.rules.voids_keep_draws
+        && bills.iter().filter(|bill| bill.until.is_none()).all(has_same_terms)
+        && bills.iter().map(|bill| usage(bill)).sum::<i128>() == whole.iter().map(usage).sum::<i128>()
 }
 
 /// Rating depends on what the cycle has posted so far: later cycles may have used up a balance since, and a credit note

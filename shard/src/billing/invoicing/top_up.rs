@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::choose::purchases;
 use super::cycle::post;
+use super::undecided_tax::check_tax_addresses;
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::billing::body::bill::{BillBody, Difference, Source};
@@ -38,6 +39,7 @@ pub(crate) fn top_up_invoices(
         credited,
         settled,
         year_terms: &[],
+        overdrafts: Default::default(),
         ..*input
     })?;
 
@@ -58,5 +60,6 @@ pub(crate) fn top_up_invoices(
             }
         }
     }
+    check_tax_addresses(input.contract, &bills)?;
     purchases(input, bills, input.local_until())
 }

@@ -30,6 +30,8 @@ pub(super) struct Credits {
     pub applied: Amounts,
     /// Their sum by the payables.
     pub gross: i128,
+    /// The most that had moved to each charge when a bill withheld something. It is released if the charge rises again.
+    pub withheld_gains: ByCharge,
 }
 
 /// Whether a document is a credit note, moves one, or sets one off against an automatic credit. It reads no lines, so
@@ -69,12 +71,30 @@ impl Credits {
         let (old, current): (Vec<&BillBody>, Vec<&BillBody>) =
             bills.iter().partition(|bill| !bill.credit_rules().has_open_items());
         credits.add_old_moves(&old, notes.iter().take_while(|note| !note.rules().has_open_items()).count(), unit)?;
-        for bill in current {
+        let (mut is_in_order, mut moved_in) = (true, ByCharge::new());
+        for (bill, position) in current.into_iter().zip(old.len()..) {
+            // After a void, a release can come before the bill that withholds its amount, and would pass for a gain.
+            is_in_order &= bill.difference.as_ref().is_none_or(|difference| difference.earlier.len() <= position);
+            if bill.already_refunded.0 > 0 {
+                credits.note_withheld_gains(Some(&moved_in).filter(|_| !is_in_order));
+            }
             let moves = credits.read_lines(bill, &BTreeMap::new())?;
+            let losses: i128 = moves.nets().map(|(_, net)| (-net).max(0)).sum();
+            moves.nets().for_each(|(key, net)| *moved_in.entry(key.clone()).or_default() += net.clamp(0, losses));
             credits.applied.add(&moves, 1);
         }
         credits.gross = bills.iter().try_fold(credits.gross, |sum, bill| sum.checked_sub(bill.already_refunded.0))?;
         Some(credits)
+    }
+
+    /// Records the present gains before a bill withholds them, up to their `limits` if there are any.
+    fn note_withheld_gains(&mut self, limits: Option<&ByCharge>) {
+        for (key, gain) in self.applied.minus(&self.issued()).nets() {
+            let gain = limits.map_or(gain, |limits| gain.min(limits.get(key).copied().unwrap_or_default()));
+            if gain > self.withheld_gains.get(key).copied().unwrap_or_default() {
+                self.withheld_gains.insert(key.clone(), gain);
+            }
+        }
     }
 
     /// The sum of the credit notes as they were issued.

@@ -78,6 +78,9 @@ pub(in crate::billing) fn limit_bill<'v>(
         changes if changes.0.is_empty() && !has_new_credits => credits.applied.clone(),
         changes => with_taxes(&placed, &credits, (&after, &changes), rounding),
     };
+    if bill.credit_rules().caps_returns && voided.is_empty() {
+        withhold_rounding(&mut target, credits.gross - before.total().1, &after, rounding);
+    }
 
     // The new credit notes take their part of the target, and the bill moves the rest. If another bill has already
     // moved them, they stay as they were, or the new bill would have to undo that move.
@@ -86,9 +89,10 @@ pub(in crate::billing) fn limit_bill<'v>(
     let mut reissued = Vec::new();
     for voided in voided_notes {
         let position = all_notes.iter().position(|note| std::ptr::eq(*note, voided))?;
+        let later = if bill.credit_rules().voids_keep_draws { &placed[position + 1..] } else { &[] };
         let amounts = match &credits.notes[position].amounts {
             issued if is_moved_elsewhere && issued.gross() == -voided.payable.0 => issued.clone(),
-            issued => part_of(&target, &placed[position], issued, unit),
+            issued => part_of(&target, (&placed[position], later), issued, unit),
         };
         if amounts.gross() > 0 {
             target.add(&amounts, -1);
@@ -212,11 +216,23 @@ fn with_taxes(
     target
 }
 
-/// The part of the `target` that a note has where it is `placed`.
-fn part_of(target: &Amounts, placed: &Amounts, issued: &Amounts, unit: MinorUnit) -> Amounts {
+/// Lowers the credits by the rounding that they have beyond their cycle's total. An amount that was `overpaid` before
+/// is never billed back.
+fn withhold_rounding(target: &mut Amounts, overpaid: i128, items: &OpenItems, (unit, step): (MinorUnit, i128)) {
+    let excess = target.gross() - unit.dividing(step).round(items.total().1.max(0) + overpaid.max(0));
+    let largest = target.nets().map(|(key, net)| (net, key.clone())).max();
+    if let Some((net, key)) = largest.filter(|_| (1..=step + unit.0 * target.0.len() as i128).contains(&excess)) {
+        target.add_net(&key, -excess.min(net.max(0)));
+    }
+}
+
+/// The part of the `target` that a note has where it is `placed`. It also takes the last cent of a charge, unless one
+/// of the `later` notes has that charge.
+fn part_of(target: &Amounts, (placed, later): (&Amounts, &[Amounts]), issued: &Amounts, unit: MinorUnit) -> Amounts {
     let part = |(name, service): (&String, &ServiceAmounts)| {
         let net = |(key, net): (&ChargeKey, &i128)| match target.net_of(key).max(0) {
-            all if all < *net || unit.is_rounding(all - net) => (key.clone(), all),
+            all if all < *net => (key.clone(), all),
+            all if unit.is_rounding(all - net) && later.iter().all(|note| note.net_of(key) == 0) => (key.clone(), all),
             _ => (key.clone(), *net),
         };
         let nets: ByCharge = service.charges.iter().map(net).collect();

@@ -9,6 +9,7 @@ use super::credits::{Credits, has_credits, notes_and_bills};
 use super::fee_key::{FeeName, item_key};
 use crate::base::id::AccountId;
 use crate::base::money::Money;
+use crate::base::rules::Rules;
 use crate::base::time::CycleId;
 use crate::billing::body::bill::BillBody;
 use crate::contract::grants::{InvoicedDocument, InvoicedFee};
@@ -17,6 +18,7 @@ use crate::contract::invoiced::{SettledAmounts, SettledCharge};
 /// The credited amount of each charge among the documents of one cycle, including any that is withheld.
 pub(in crate::billing) fn credited_amounts<'b>(
     documents: impl Iterator<Item = &'b BillBody> + Clone,
+    rules: Rules,
 ) -> SettledAmounts {
     let mut all = SettledAmounts::default();
     if !documents.clone().any(has_credits) {
@@ -34,8 +36,13 @@ pub(in crate::billing) fn credited_amounts<'b>(
             let gain = gains.entry(item_key(key)).or_default();
             let change = moved.max(-*gain);
             *gain += change.min(0);
-            let charge =
-                fee_of(key).map_or_else(|| SettledCharge::Item(key.0.clone(), key.1.clone()), SettledCharge::Fee);
+            let (charge, change) = match (fee_of(key), credits.withheld_gains.get(key)) {
+                (Some(fee), _) => (SettledCharge::Fee(fee), change),
+                (None, gain) => {
+                    let gain = gain.filter(|_| rules.undoes_corrections).map_or(change, |gain| change.max(*gain));
+                    (SettledCharge::Item(key.0.clone(), key.1.clone()), gain)
+                }
+            };
             all.insert(payer, charge, priced(bills[0], issued.net_of(key) + change).unwrap_or_default());
         }
     }

@@ -91,6 +91,8 @@ impl Customer {
             until: Timestamp(i64::MAX),
             without_history: false,
             own_shortfalls: true,
+            keeps_draws: false,
+            overdrafts: Default::default(),
             settled: BTreeMap::new(),
             drawn: BTreeMap::new(),
             credited: Default::default(),

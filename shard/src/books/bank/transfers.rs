@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use crate::base::id::Currency;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::books::action::BankTransfer;
 use crate::books::cash::payment::{
-    Direction, EntryLink, Notice, NoticeKind, PaymentState, RefusalClass, Route, check_fee,
+    Direction, EntryLink, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route, check_fee,
 };
 use crate::books::cash::reference::Reference;
 use crate::books::day::Day;
@@ -103,7 +104,9 @@ impl Session<'_> {
             );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
-        if payment.route != Route::Bank {
+        if payment.route != Route::Bank
+            && !(payment.route == Route::Hand && supports(self.machine, Feature::BankedCash))
+        {
             let next = "use --provider if the bank entry is a payout from the payment provider, or --other if it is a \
                         cash deposit";
             return Err(invalid(format!("payment {id} was not made through the bank; {next}")));
@@ -136,13 +139,29 @@ impl Session<'_> {
         let outcome =
             if is_return { NoticeKind::Returned(RefusalClass::of_bank_code(code)) } else { NoticeKind::Received };
         check_fee(kept, (payment.amount, currency)).map_err(invalid)?;
-        let before = payment.state;
+        let is_made_by_entry = payment.direction == Direction::Out
+            && matches!(&payment.reference, Some(Reference::Entry(id)) if **id == *entry);
+        let before = if is_made_by_entry { PaymentState::Returned } else { payment.state };
         if is_return || before != PaymentState::Returned {
             self.report_by_bank(at, &Notice { code: code.into(), ..Notice::of(outcome) })?;
         }
         self.tell_fee(at, kept);
-        self.payer.payments[at].entries.push(EntryLink { id: entry.into(), is_return, before, fee: kept });
+        let link = EntryLink { id: entry.into(), is_return, before, fee: kept };
+        self.tell_banked(at, &link, 1);
+        self.payer.payments[at].entries.push(link);
         Ok(())
+    }
+
+    /// Tells the journal that an entry shows a payment which is booked already, or with a `sign` below zero that it no
+    /// longer does. Cash then moves to the bank, and the two dates can have different exchange rates.
+    fn tell_banked(&mut self, at: usize, link: &EntryLink, sign: i128) {
+        let Payment { id, route, direction, amount, currency, .. } = self.payer.payments[at];
+        let moved = if (direction == Direction::In) != link.is_return { amount.0 } else { -amount.0 };
+        let amount = Money(sign * (moved - link.fee.0));
+        let was_booked = route == Route::Hand || !link.is_return && link.before == PaymentState::Received;
+        if was_booked && supports(self.machine, Feature::BankedCash) {
+            self.events.push(EventKind::Banked { payment: id, route, amount, currency });
+        }
     }
 
     /// Takes each payment that an entry shows back to where it would stand without that entry.
@@ -157,6 +176,7 @@ impl Session<'_> {
                 return Err(Refusal::new(Reason::InUse, detail));
             }
             self.tell_fee(at, -link.fee);
+            self.tell_banked(at, &link, -1);
 
             // A return may have come before the entry of the payment, which then stands for its arrival.
             let (payment, mut goal) = (&mut self.payer.payments[at], link.before);

@@ -67,8 +67,10 @@ impl Payer {
         let Some(instrument) = self.collector(currency, today).filter(|_| terms.collect) else { return Vec::new() };
         let earliest = self.allowed_on(instrument, today).max(self.held_until(today).unwrap_or(today));
 
-        // The money of a purchase that is overtaken becomes free, and then pays what would be collected now.
-        let earliest = earliest.max(today.plus(i32::from(self.purchase.is_some())));
+        // The money of a purchase that is overtaken becomes free, and then pays what would be collected now. So does
+        // the payment of an open checkout.
+        let waits = self.purchase.is_some() || self.extension.checkout.is_some();
+        let earliest = earliest.max(today.plus(i32::from(waits)));
         let under_way = self.under_way();
         let items = self.ledger.open(currency).filter(|own| !own.is_contested);
         let items = items.filter(|own| under_way.binary_search(&own.key).is_err());

@@ -1,10 +1,12 @@
 //! Payments, payment methods, collection, dunning and cash refunds.
 
+pub mod checkout;
 pub(super) mod collection;
 pub mod instrument;
 mod mandates;
 mod merchant_failures;
 mod notices;
+mod past_settlement;
 mod payback;
 pub mod payment;
 mod payout;
@@ -17,6 +19,8 @@ pub mod settlement;
 mod taken_in;
 mod void;
 
+#[cfg(test)]
+mod checkout_test;
 #[cfg(test)]
 mod collection_test;
 #[cfg(test)]

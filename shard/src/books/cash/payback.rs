@@ -100,7 +100,9 @@ impl Payer {
     }
 
     pub(in crate::books) fn last_payback(&self, currency: Currency) -> Option<&Payment> {
-        self.payments.iter().rfind(|own| own.direction == Direction::Out && own.currency == currency)
+        self.payments
+            .iter()
+            .rfind(|own| own.direction == Direction::Out && own.currency == currency && !own.is_undone())
     }
 
     /// Whether the last money that should go back in a currency did not arrive.

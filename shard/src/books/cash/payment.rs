@@ -373,7 +373,9 @@ impl Payment {
 
     /// Whether it was nothing but an entry, which has been undone. It never was the payer's, and nothing revives it.
     pub fn is_undone(&self) -> bool {
-        matches!(self.reference, Some(Reference::Entry(_))) && self.entries.is_empty()
+        // A cash refund is recorded first, and then linked to its entry.
+        let is_new_refund = (self.direction, self.state) == (Direction::Out, PaymentState::Received);
+        matches!(self.reference, Some(Reference::Entry(_))) && self.entries.is_empty() && !is_new_refund
     }
 
     /// Whether it has come, and the payer has taken it back.

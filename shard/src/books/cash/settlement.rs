@@ -28,6 +28,10 @@ pub enum SettlementMethod {
     Transfer,
     Card,
     Debit(DebitNotice),
+    /// It was paid another way than its invoice would ask for, such as in cash.
+    Paid,
+    /// A credit has closed it.
+    Credited,
     NothingDue,
 }
 
@@ -42,7 +46,7 @@ pub struct DebitNotice {
 }
 
 impl SettlementMethod {
-    fn collected_by(means: &Means, amount: Money, day: Day) -> SettlementMethod {
+    pub(super) fn collected_by(means: &Means, amount: Money, day: Day) -> SettlementMethod {
         let Means::Account(account) = means else { return SettlementMethod::Card };
         let Some((mandate, _)) = &account.mandate else { return SettlementMethod::Transfer };
         let (mandate, masked_iban) = (mandate.to_string(), account.masked_iban());
@@ -86,13 +90,16 @@ impl Payer {
             return Settlement { prepaid, method };
         }
 
-        // A bill that was settled before it could be collected never asked for a transfer, and must not start to.
-        let is_transfer = |payment: &&Payment| payment.route == Route::Bank && !paid_by(payment).is_zero();
-        let was_preempted = collector.is_some() && bill.is_settled() && !later.iter().any(is_transfer);
-        match prepaid == bill.amount || was_preempted {
-            true => Settlement { prepaid: bill.amount, method: SettlementMethod::NothingDue },
-            false => Settlement { prepaid, method: SettlementMethod::Transfer },
-        }
+        // A settled bill asks for a transfer only if it got one.
+        let paying = Vec::from_iter(later.iter().filter(|payment| !paid_by(payment).is_zero()));
+        let is_transfer = |payment: &&&Payment| payment.route == Route::Bank && payment.instrument.is_none();
+        let method = match () {
+            () if prepaid == bill.amount => SettlementMethod::NothingDue,
+            () if !bill.is_settled() || paying.iter().any(is_transfer) => SettlementMethod::Transfer,
+            () if paying.is_empty() => SettlementMethod::Credited,
+            () => SettlementMethod::Paid,
+        };
+        Settlement { prepaid, method }
     }
 
     /// The part of a bill that cash and credit from before its issue have paid.
@@ -225,6 +232,6 @@ mod tests {
         story.books.refund("40", 1);
         assert_eq!(story.stated(), "19 prepaid, 60 from DE...3000 on 2026-01-26 by M-1");
         story.books.refund("60", 1);
-        assert_eq!(story.stated(), "119 prepaid, NothingDue");
+        assert_eq!(story.stated(), "19 prepaid, Credited");
     }
 }

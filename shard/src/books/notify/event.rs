@@ -142,6 +142,14 @@ pub enum EventKind {
         open: Money,
         currency: Currency,
     },
+    /// A bank entry shows a payment that was recorded before. The amount is the entry's, or its opposite if the match
+    /// is undone. Raised from machine version 4 on.
+    Banked {
+        payment: PaymentId,
+        route: Route,
+        amount: Money,
+        currency: Currency,
+    },
 }
 
 /// A plan subscription has started, renewed, changed or ended.

@@ -43,6 +43,7 @@ pub fn event_types() -> Vec<&'static str> {
     [
         &EVENT_TYPES[..],
         &["usage.unpriced", "dispute.withheld", "sale.billed", "sale.collected", "customer.created", "grant.changed"],
+        &["payment.banked"],
         &["subscription.started", "subscription.renewed", "subscription.ended", "bill.changed"],
     ]
     .concat()
@@ -72,6 +73,7 @@ impl Event {
                 (_, PaymentState::Returned) => "payment.returned",
             },
             EventKind::Fee { .. } => "payment.fee",
+            EventKind::Banked { .. } => "payment.banked",
             EventKind::Dispute(..) => "dispute.changed",
             EventKind::Withheld { .. } => "dispute.withheld",
             EventKind::Instrument { .. } => "instrument.changed",
@@ -160,6 +162,9 @@ impl Event {
                 let (amount, what) = if amount.0 < 0 { (-*amount, "released") } else { (*amount, "withheld") };
                 format!("{} of payment {payment} is {what} in a dispute", amount.in_currency(*currency))
             }
+            EventKind::Banked { payment, amount, currency, .. } => {
+                format!("{} of payment {payment} is matched to the bank account", amount.in_currency(*currency))
+            }
             EventKind::Fee { payment, amount, currency, .. } if amount.0 < 0 => {
                 format!("payment {payment} costs {} less", (-*amount).in_currency(*currency))
             }
@@ -244,7 +249,9 @@ impl Event {
             // These tell of payments.
             EventKind::Payment(payment) => self.payment_data(payment, payment.state.word_of(payment.direction)),
             EventKind::Dispute(payment, dispute) => self.payment_data(payment, dispute.word()),
-            EventKind::Fee { payment, amount, currency, .. } | EventKind::Withheld { payment, amount, currency } => {
+            EventKind::Fee { payment, amount, currency, .. }
+            | EventKind::Withheld { payment, amount, currency }
+            | EventKind::Banked { payment, amount, currency, .. } => {
                 json!({ "payment": payment.to_string(), "amount": amount.digits(*currency), "currency": currency })
             }
             EventKind::Instrument { name, state } => {

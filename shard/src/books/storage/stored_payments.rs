@@ -22,7 +22,7 @@ impl Payer {
         !self.pages.is_empty()
             && match action {
                 Set { .. } | PutInstrument { .. } | RemoveInstrument { .. } | PutHold(_) | RemoveHold { .. } => false,
-                Begin { .. } | BeginPrepared { .. } | Recall { .. } | SaveCard { .. } => false,
+                Begin { .. } | BeginPrepared { .. } | Recall { .. } | SaveCard { .. } | Checkout { .. } => false,
                 ReportDispute { id, .. } | ReportRefund { of: id, .. } => self.payment(*id).is_none(),
                 Report { id, .. } | BankNotice { id, .. } | UndoReturn { id } => self.payment(*id).is_none(),
                 TakeIn { payment, .. } => self.payment(payment.id).is_none(),

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::location::Location;
+use crate::base::party::BillToDocument;
 use crate::base::residence::Residence;
 use crate::contract::document_clause::is_default;
 
@@ -19,6 +20,9 @@ pub struct TermsBasis {
     /// the same name. Holds the ids of the clauses that were added, changed or removed since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overrides: Option<Vec<String>>,
+    /// The addresses that an earlier invoice of the cycle has fixed, where the contract's `bill_to` has changed since.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bill_to: Vec<BillToDocument>,
 }
 
 impl TermsBasis {

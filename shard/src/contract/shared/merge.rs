@@ -4,12 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
+use super::address_gaps::AddressGaps;
 use super::basis::TermsBasis;
 use super::document::{SharedContractDocument, TAX_RATES_CLAUSE};
 use super::tax_selection::{ContractAddress, TaxSelector};
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::base::location::TaxAddress;
+use crate::base::party::BillToDocument;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::rules::Rules;
 use crate::base::time::{CycleId, CycleOrDay};
@@ -35,35 +37,48 @@ pub struct TermsSource<'a> {
 }
 
 impl TermsSource<'_> {
-    /// The merged contract, ready for rating. It keeps the hash of the customer's own contract. `None` if no shared
-    /// terms apply.
+    /// The merged contract, ready for rating. It keeps the hash of the customer's own contract. `None` if the own
+    /// contract applies as it is.
     pub fn compile(&self) -> Result<Option<Contract>, Refusal> {
         self.compile_with(None)
     }
 
     /// The same for a caller that may know the hash of the customer's own contract.
     pub(crate) fn compile_with(&self, hash: Option<Hash>) -> Result<Option<Contract>, Refusal> {
-        let Some((document, basis)) = self.merge()? else { return Ok(None) };
+        let Some((document, basis, address_gaps)) = self.merge_with_gaps()? else { return Ok(None) };
         let contract = Contract::read_terms(&document).map_err(|problems| refusal_of(&problems))?;
         let hash_of = |own: &ContractDocument| hash.unwrap_or_else(|| *blake3::hash(&own.canonical()).as_bytes());
-        let hash = self.own_in_force().map_or(NO_OWN_CONTRACT, hash_of);
-        Ok(Some(Contract { hash, basis, ..contract }))
+        let hash = self.applicable().map_or(NO_OWN_CONTRACT, hash_of);
+        Ok(Some(Contract { hash, basis, address_gaps, ..contract }))
     }
 
-    /// The merged document, and the part of the basis that it used. `None` if no shared terms apply.
+    /// The merged document, and the part of the basis that it used. `None` if the own contract applies as it is.
     pub fn merge(&self) -> Result<Option<(ContractDocument, TermsBasis)>, Refusal> {
+        Ok(self.merge_with_gaps()?.map(|(document, basis, _)| (document, basis)))
+    }
+
+    pub(crate) fn address_gaps(&self) -> Result<AddressGaps, Refusal> {
+        Ok(self.merge_with_gaps()?.map(|(.., gaps)| gaps).unwrap_or_default())
+    }
+
+    fn merge_with_gaps(&self) -> Result<Option<(ContractDocument, TermsBasis, AddressGaps)>, Refusal> {
         let Some((mut document, mut used)) = self.merge_contract()? else { return Ok(None) };
+        let mut gaps = AddressGaps::default();
         if let Some(rates) = TaxSelector::at(self.shared, self.cycle)? {
             used.residence = self.basis.residence;
             if !self.has_tax(&document) {
                 if rates.uses_location {
                     used.location = self.basis.location.clone();
                 }
+                used.bill_to.clone_from(&self.basis.bill_to);
+                BillToDocument::fix_addresses(&mut document.bill_to, &used.bill_to);
                 let profile = TaxAddress { residence: used.residence, location: &used.location, rules: self.rules };
-                document.clauses.push(rates.clause(profile, &document, self.customer));
+                let clause;
+                (clause, gaps) = rates.clause(profile, &document, self.customer);
+                document.clauses.push(clause);
             }
         }
-        Ok(Some((document, used)))
+        Ok(Some((document, used, gaps)))
     }
 
     /// The contract's address for the catalogue's tax rates. `None` if the contract does not take those rates.
@@ -74,10 +89,11 @@ impl TermsSource<'_> {
 
     /// The merge without the tax rates.
     fn merge_contract(&self) -> Result<Option<(ContractDocument, TermsBasis)>, Refusal> {
-        let own = self.own_in_force();
+        let own = self.applicable();
+        let has_ended = own.and_then(|own| own.until).is_some_and(|until| until <= self.cycle);
         let name = own.and_then(|own| own.extends.as_ref().or(self.basis.overrides.as_ref().and(own.name.as_ref())));
         let contract = name.and_then(|name| contract_at(self.shared, name, self.cycle));
-        if contract.is_none() && tax_rates_at(self.shared, self.cycle).is_none() {
+        if !has_ended && contract.is_none() && tax_rates_at(self.shared, self.cycle).is_none() {
             return Ok(None);
         }
 
@@ -85,17 +101,28 @@ impl TermsSource<'_> {
         let mut used = TermsBasis::default();
         let mut document =
             own.cloned().unwrap_or_else(|| ContractDocument::empty(self.customer, self.first, self.first));
+        document.until = document.until.filter(|_| !has_ended);
         if let Some(terms) = contract {
             let mut shared = SharedContractDocument::read(terms, self.customer.as_str()).map_err(unreadable)?;
             used.overrides = self.basis.overrides.clone().filter(|_| document.extends.is_none());
             add_entitlements(&mut document, &mut shared);
             self.add_clauses(&mut document, shared, used.overrides.as_deref());
         }
-        Ok(Some((document, used)))
+        Ok(Some((if has_ended { self.taxes_of(document) } else { document }, used)))
     }
 
-    fn own_in_force(&self) -> Option<&ContractDocument> {
-        self.own.filter(|own| own.effective <= self.cycle && own.until.is_none_or(|until| self.cycle < until))
+    /// The customer's own contract, if any of its terms apply to the cycle.
+    fn applicable(&self) -> Option<&ContractDocument> {
+        let lasts = |until: CycleId| self.cycle < until || self.rules.taxes_outlast_contracts;
+        self.own.filter(|own| own.effective <= self.cycle && own.until.is_none_or(lasts))
+    }
+
+    /// The terms that outlast a contract. Its end changes the prices, but not who buys and which tax is due.
+    fn taxes_of(&self, ended: ContractDocument) -> ContractDocument {
+        let ContractDocument { root, effective, mut clauses, stages, bill_to, .. } = ended;
+        clauses.retain(|clause| matches!(clause, ClauseDocument::Tax(_)) && self.covers_cycle(clause));
+        let stages = stages.filter(|_| !clauses.is_empty());
+        ContractDocument { clauses, stages, bill_to, ..ContractDocument::empty(&root, effective, self.first) }
     }
 
     /// Shared clauses come first. A customer's clause with the same id takes the place of the shared one.

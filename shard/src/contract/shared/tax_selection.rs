@@ -3,9 +3,10 @@
 
 use std::sync::Arc;
 
+use super::address_gaps::AddressGaps;
 use super::document::TaxRatesDocument;
 use crate::base::id::AccountId;
-use crate::base::location::{Location, TaxAddress, normalised, postal_forms, state_code};
+use crate::base::location::{AddressGap, Location, TaxAddress, normalised, postal_forms, state_code};
 use crate::base::party::BillToDocument;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::residence::Residence;
@@ -25,7 +26,7 @@ use crate::pricing::selector::PatternTexts;
 use crate::pricing::shared_terms::{SharedTerms, postal_rates_at, tax_rates_at};
 
 /// The address in a contract's `bill_to`. As on the invoice, it supplies what the profile leaves unset.
-#[derive(Default)]
+#[derive(Default, PartialEq, Eq)]
 pub(crate) struct ContractAddress {
     residence: Residence,
     location: Location,
@@ -36,7 +37,7 @@ impl ContractAddress {
         BillToDocument::of(&document.bill_to, customer).map(|entry| Self::of_entry(entry, rules)).unwrap_or_default()
     }
 
-    fn of_entry(entry: &BillToDocument, rules: Rules) -> ContractAddress {
+    pub fn of_entry(entry: &BillToDocument, rules: Rules) -> ContractAddress {
         let [state, postal_code, city, country] = [&entry.state, &entry.postal_code, &entry.city, &entry.country]
             .map(|text| text.as_deref().unwrap_or_default());
         let has_tax_id = entry.tax_id.as_ref().is_some_and(|id| !rules.checks_vat_ids || is_registration(country, id));
@@ -45,7 +46,7 @@ impl ContractAddress {
     }
 
     /// A location comes whole from one source, and never from an address in another country.
-    fn complete<'a>(&'a self, profile: TaxAddress<'a>) -> TaxAddress<'a> {
+    pub fn complete<'a>(&'a self, profile: TaxAddress<'a>) -> TaxAddress<'a> {
         let residence = profile.residence.or(self.residence);
         let takes_location = profile.location.is_empty() && self.residence.or(residence).has_country_of(residence);
         TaxAddress { residence, location: if takes_location { &self.location } else { profile.location }, ..profile }
@@ -85,6 +86,7 @@ struct Conditions {
     is_additional: bool,
     /// It is for every charge of a whole country, so a postal table takes precedence.
     is_general: bool,
+    has_scope: bool,
 }
 
 impl Conditions {
@@ -97,17 +99,33 @@ impl Conditions {
             cities: rate.cities.iter().map(|city| normalised(city)).collect(),
             is_additional: rate.additional,
             is_general: !rate.has_location() && rate.has_tax_id.is_none() && rate.scope == ScopeDocument::default(),
+            has_scope: rate.scope != ScopeDocument::default(),
         })
     }
 
-    fn hold(&self, residence: Residence, [state, code, city]: [&str; 3]) -> bool {
+    /// Whether an address meets them. The error is a part that it lacks and that would decide.
+    fn hold(&self, residence: Residence, [state, code, city]: [&str; 3]) -> Result<bool, AddressGap> {
+        if !(self.countries.is_empty() || self.countries.iter().any(|country| country.has_country_of(residence)))
+            || self.has_tax_id.is_some_and(|wanted| wanted != residence.has_tax_id())
+        {
+            return Ok(false);
+        }
         let lists = |names: &[String], name: &str| names.is_empty() || names.iter().any(|listed| listed == name);
         let is_listed = |code: &str| self.postal_codes.iter().any(|pattern| pattern.matches(code));
-        (self.countries.is_empty() || self.countries.iter().any(|country| country.has_country_of(residence)))
-            && self.has_tax_id.is_none_or(|wanted| wanted == residence.has_tax_id())
-            && lists(&self.states, state)
-            && lists(&self.cities, city)
-            && (self.postal_codes.is_empty() || postal_forms(residence, code).any(is_listed))
+        let has_code = self.postal_codes.is_empty() || postal_forms(residence, code).any(is_listed);
+        let mut verdict = Ok(true);
+        for (is_met, part, gap) in [
+            (lists(&self.cities, city), city, AddressGap::City),
+            (has_code, code, AddressGap::PostalCode),
+            (lists(&self.states, state), state, AddressGap::State),
+        ] {
+            match (is_met, part.is_empty()) {
+                (true, _) => (),
+                (false, true) => verdict = Err(gap),
+                (false, false) => return Ok(false),
+            }
+        }
+        verdict
     }
 }
 
@@ -133,20 +151,75 @@ impl TaxSelector {
         tax_rates_at(shared, cycle).map(read).transpose().map_err(|why| Refusal::new(Reason::InvalidDocument, why))
     }
 
+    /// Whether any rate depends on a country or on a place in it.
+    pub fn uses_address(&self) -> bool {
+        self.uses_location || self.conditions.iter().any(|conditions| !conditions.countries.is_empty())
+    }
+
     /// The tax clause of a customer. A payer with its own country in `bill_to` has its own rates, which come first.
-    pub fn clause(&self, profile: TaxAddress<'_>, contract: &ContractDocument, customer: &AccountId) -> ClauseDocument {
-        let (rules, mut rates) = (profile.rules, Vec::new());
+    pub fn clause(
+        &self,
+        profile: TaxAddress<'_>,
+        contract: &ContractDocument,
+        customer: &AccountId,
+    ) -> (ClauseDocument, AddressGaps) {
+        let (rules, mut rates, mut gaps) = (profile.rules, Vec::new(), AddressGaps::default());
         for entry in contract.bill_to.iter().filter(|entry| entry.country.is_some() && rules.fixes_tax_addresses) {
             let Some(payer) = entry.payer.as_ref().filter(|payer| *payer != customer) else { continue };
             let ContractAddress { residence, location } = ContractAddress::of_entry(entry, rules);
-            let of_payer = self.rates(TaxAddress { residence, location: &location, rules });
-            rates.extend(of_payer.into_iter().map(|mut rate| {
+            let address = TaxAddress { residence, location: &location, rules };
+            gaps.payers.push((payer.clone(), self.gap(address)));
+            rates.extend(self.rates(address).into_iter().map(|mut rate| {
                 rate.scope.payer = PatternTexts(vec![payer.to_string()]);
                 rate
             }));
         }
-        rates.extend(self.rates(ContractAddress::of(contract, customer, rules).complete(profile)));
-        self.document.clause(rates.into_iter())
+        let of_contract = ContractAddress::of(contract, customer, rules);
+        let address = of_contract.complete(profile);
+        gaps.customer = self.gap(address);
+        rates.extend(self.rates(address));
+        (self.document.clause(rates.into_iter()), gaps)
+    }
+
+    /// The part that an address lacks to decide its rates. A customer without any address has the last rate.
+    pub fn gap(&self, address: TaxAddress<'_>) -> Option<AddressGap> {
+        if !self.uses_location || !address.rules.holds_undecided_taxes {
+            return None;
+        }
+        if !address.residence.has_country() {
+            return (!address.location.is_empty()).then_some(AddressGap::Country);
+        }
+        let (state, [_, code, city]) = (address.known_state(), address.location.parts());
+        let excludes = |conditions: &Conditions| {
+            let found = self.postal.state_of(address);
+            found.is_some_and(|found| !conditions.states.iter().any(|listed| listed == found))
+        };
+
+        // This follows `select`, and stops where no later rate can apply to any charge.
+        let (mut has_base_rate, mut covers_all_charges) = (false, false);
+        for conditions in &self.conditions {
+            match conditions.is_additional {
+                true if !has_base_rate => continue,
+                false if covers_all_charges => break,
+                _ => (),
+            }
+            let applies = match conditions.hold(address.residence, [state, code, city]) {
+                Ok(applies) => applies,
+                Err(AddressGap::State) if excludes(conditions) => false,
+                Err(gap) => return Some(gap),
+            };
+            if conditions.is_additional {
+                continue;
+            }
+            (has_base_rate, covers_all_charges) = (applies, applies && !conditions.has_scope);
+            if applies && conditions.is_general {
+                let gap = self.postal.gap(address);
+                if gap.is_some() || !self.postal.taxes(address).is_empty() {
+                    return gap;
+                }
+            }
+        }
+        if covers_all_charges { None } else { self.postal.gap(address) }
     }
 
     fn rates(&self, address: TaxAddress<'_>) -> Vec<TaxRateDocument> {
@@ -166,7 +239,8 @@ impl TaxSelector {
         let postal = if self.postal.is_empty() { &[][..] } else { self.postal.taxes(address) };
         positions.clear();
         for (at, conditions) in self.conditions.iter().enumerate() {
-            let applies = (has_base_rate || !conditions.is_additional) && conditions.hold(address.residence, parts);
+            let applies =
+                (has_base_rate || !conditions.is_additional) && conditions.hold(address.residence, parts) == Ok(true);
             if !conditions.is_additional {
                 has_base_rate = applies;
                 if applies && conditions.is_general && !postal.is_empty() {
@@ -217,10 +291,10 @@ impl TaxSwap {
     }
 
     /// `tax` must be the same clause in each call. Rates that the customer before had too are not copied again.
-    pub fn assign(&mut self, tax: &mut Tax, profile: TaxAddress<'_>) {
+    pub fn assign(&mut self, tax: &mut Tax, profile: TaxAddress<'_>) -> Option<AddressGap> {
         self.positions.swap(0, 1);
-        let [positions, before] = &mut self.positions;
-        let postal = self.all.selector.select(self.contract.complete(profile), positions);
+        let ([positions, before], address) = (&mut self.positions, self.contract.complete(profile));
+        let postal = self.all.selector.select(address, positions);
         let same = positions.iter().zip(before.iter()).take_while(|(now, then)| now == then).count();
         tax.rates.truncate(same);
         tax.rates.extend(positions[same..].iter().map(|at| self.all.rates[*at].clone()));
@@ -230,5 +304,6 @@ impl TaxSwap {
             share: tax.share,
             is_additional: at > 0,
         }));
+        self.all.selector.gap(address)
     }
 }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use super::proposal::Proposal;
 use super::revision::Revision;
 use crate::base::id::AccountId;
-use crate::base::location::TaxAddress;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::MACHINE_VERSION;
@@ -26,6 +25,7 @@ use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::changes::request::CustomerChange;
 use crate::contract::terms::Mechanism;
 use crate::machine::command::{BilledRoot, Effect};
+use crate::machine::customers::cycle_address::CycleAddress;
 use crate::machine::invoicing::cycles::newest_bills;
 use crate::machine::invoicing::history::emit;
 use crate::machine::invoicing::run_inputs::RunContext;
@@ -106,7 +106,7 @@ impl View {
         cycle: CycleId,
         blobs: &dyn Blobs,
     ) -> Option<(BillBody, bool)> {
-        let terms = |_: Option<&ContractVersion>, address: TaxAddress<'_>, catalogue: &Catalogue| {
+        let terms = |_: Option<&ContractVersion>, address: &CycleAddress, catalogue: &Catalogue| {
             revision.terms(row, (cycle, address.rules), catalogue).map(Some)
         };
         let mut source = self.source_with(row, (cycle, None), blobs, &terms).ok()?;
@@ -166,6 +166,7 @@ impl State {
             run: Some(self.index),
             archive: None,
             unpriced: None,
+            taxed_at_zero: Vec::new(),
             failure: None,
         };
         let needs =

@@ -7,6 +7,7 @@ use super::hierarchies::{add_member, catalogue_number, check_member_room, check_
 use super::root_row::AutomaticBills;
 use super::roots::Root;
 use super::sign_up_start::Start;
+use super::tax_address::AddressCheck;
 use super::versions::check_balances;
 use crate::account::directory::belongs_to;
 use crate::account::tree::Hierarchy;
@@ -52,11 +53,21 @@ impl State {
             return Err(Refusal::new(Reason::ResourceExhausted, NEEDS_UPGRADE));
         }
         let (profile, automatic) = self.profile_of(enrolment)?;
+        let anybody = AccountId::new(ANY_CUSTOMER).expect("it is a name");
+        let addresses = enrolment.profiles.first().and_then(|_| {
+            self.address_check((&Root::Plain(new_customer(&anybody, &profile, enrolment, 1)), &enrolment.catalogue))
+        });
         let (mut same, mut refused) = (Vec::new(), Vec::new());
         for (at, (name, day)) in (0..).zip(&enrolment.customers) {
             let is_new = Start::of(enrolment, at as usize).and_then(|start| {
                 let new = new_customer(name, &profile, enrolment, if start.is_plain() { *day } else { 1 });
-                self.enrol_one(new, enrolment.profiles.get(at as usize), &start, automatic, generation)
+                self.enrol_one(
+                    new,
+                    (enrolment.profiles.get(at as usize), addresses.as_ref()),
+                    &start,
+                    automatic,
+                    generation,
+                )
             });
             match is_new {
                 Ok(true) => (),
@@ -104,7 +115,7 @@ impl State {
     fn enrol_one(
         &mut self,
         mut new: PlainRoot,
-        fields: Option<&ProfileChange>,
+        (fields, addresses): (Option<&ProfileChange>, Option<&AddressCheck>),
         start: &Start,
         automatic: AutomaticBills,
         generation: u32,
@@ -137,6 +148,7 @@ impl State {
             check_member_room(live, live.data.roots.len() as u32, &new.hierarchy())?;
         }
         start.check_trial()?;
+        addresses.zip(profile.as_ref()).map_or(Ok(()), |(addresses, profile)| addresses.check(&name, profile))?;
 
         // Nothing is refused from here on.
         let (now, raises_events) = (self.stamp, supports(self.machine, Feature::CustomerChanges));
@@ -158,7 +170,7 @@ impl State {
             live.row_mut(number).skip_subscription_events(now);
         }
         if let Some(profile) = profile {
-            self.put_profile(slot, number, profile);
+            self.put_profile((slot, number), profile, true);
         }
         Ok(true)
     }

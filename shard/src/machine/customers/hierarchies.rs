@@ -18,7 +18,7 @@ use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName};
 use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
-use crate::base::rules::{Feature, supports};
+use crate::base::rules::{Feature, Rules, supports};
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::base::work::{APPLY_STEPS_MAX, Work};
 use crate::billing::invoicing::cycle::Cycles;
@@ -87,7 +87,10 @@ impl State {
         let open = row.cycles.open;
         let running = open.max(before.calendar.cycle_at(stamp));
         let free_from = |account: &AccountId| free_from(live, number, account, (stamp, machine));
-        let mut hierarchy = before.amend(&document, &CountedUsage { open, running, free_from: &free_from })?;
+        let counting = row.cycles.counting(stamp).filter(|_| Rules::of(machine).fixes_tax_addresses);
+        let invoiced = counting.filter(|cycle| row.invoiced_inputs(*cycle).is_some()).last();
+        let counted = CountedUsage { open, running, invoiced, free_from: &free_from };
+        let mut hierarchy = before.amend(&document, &counted)?;
         if document.partial && records_additions {
             document.accounts.iter().for_each(|account| hierarchy.mark_added(&account.id, &before));
         }
@@ -315,6 +318,7 @@ impl State {
         })?;
         check_balances(row, row.hierarchy.payers(), Some(&contract))?;
         check_prepayment_ids(row, &contract, effective, self.machine)?;
+        self.check_bill_to(row, (&document, bytes), effective)?;
 
         if supports(self.machine, Feature::Grants) {
             let catalogue_of = |cycle| self.catalogue_of(&hierarchy.catalogue, &document.root, cycle);

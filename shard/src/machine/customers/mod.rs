@@ -5,6 +5,7 @@ pub(super) mod catalogue_holds;
 pub mod catalogues;
 mod contract_history;
 mod corrected_contract;
+pub mod cycle_address;
 pub mod enrolment;
 #[doc(hidden)]
 pub mod etags;

@@ -50,11 +50,26 @@ impl State {
             );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
-        Ok(if self.put_profile(slot, number, profile) { Done::Changed } else { Done::Unchanged })
+
+        // A stored address that lacks a part does not keep the customer from changing its other details.
+        let (rules, before, customer) = (Rules::of(self.machine), &history.current, &data.roots[number]);
+        let place = |of: &CustomerProfile| (of.residence(rules), of.location(), of.address.clone());
+        let check = (place(before) != place(&profile))
+            .then(|| self.address_check((customer, &data.catalogues[usize::from(customer.catalogue())])))
+            .flatten();
+        check.iter().try_for_each(|check| check.check(root, &profile))?;
+        let was_decided = check.is_none_or(|check| check.check(root, before).is_ok());
+        Ok(if self.put_profile((slot, number), profile, was_decided) { Done::Changed } else { Done::Unchanged })
     }
 
-    /// Sets the profile for a customer's next bills, with the tax rates that follow from it.
-    pub(super) fn put_profile(&mut self, slot: Slot, number: u32, profile: CustomerProfile) -> bool {
+    /// Sets the profile for a customer's next bills, with the tax rates that follow from it. Cycles that have ended
+    /// keep the earlier address if that `was_decided`, which means that it could decide the tax rate.
+    pub(super) fn put_profile(
+        &mut self,
+        (slot, number): (Slot, u32),
+        profile: CustomerProfile,
+        was_decided: bool,
+    ) -> bool {
         let rules = Rules::of(self.machine);
         let (residence, location) = (profile.residence(rules), profile.location());
         let live = self.slots[usize::from(slot.0)].as_mut().expect("the customer exists");
@@ -70,6 +85,7 @@ impl State {
             TaxAddress { residence: history.current.residence(rules), location: &history.current.location(), rules };
         let has_moved = rules.fixes_tax_addresses && !is_same_place(before, residence, &location);
         if has_moved
+            && was_decided
             && before.residence.country().is_some()
             && history.moved_in < cycle.ordinal()
             && root.peek().cycles.open < cycle
@@ -81,7 +97,7 @@ impl State {
         history.moved_in = if has_moved { cycle.ordinal() } else { history.moved_in };
         history.set(profile, bills);
         live.data.customer_profiles.put(number, &history);
-        live.set_tax_address(number, residence, location);
+        live.set_tax_address(number, (residence, location), rules);
         true
     }
 
@@ -106,7 +122,7 @@ impl State {
                 let profile = live.data.customer_profiles.get(number).current;
                 if !profile.tax_id.is_empty() && !profile.residence(rules).has_tax_id() {
                     live.thaw();
-                    live.set_tax_address(number, profile.residence(rules), profile.location());
+                    live.set_tax_address(number, (profile.residence(rules), profile.location()), rules);
                 }
             }
         }
@@ -122,7 +138,7 @@ impl State {
         let billed = live.data.customer_profiles.get(number).of_bill(bill_count(root)).unwrap_or_default().location();
         let residence = Some(root.peek()).filter(|row| is_changed && row.location != billed).map(|row| row.residence);
         if let Some(residence) = residence {
-            live.set_tax_address(number, residence, billed);
+            live.set_tax_address(number, (residence, billed), Rules::of(self.machine));
         }
         is_changed
     }
@@ -196,6 +212,17 @@ impl View {
     pub fn listed_profile(&self, root: &AccountId) -> Result<CustomerProfile, Refusal> {
         let data = self.slot_of_root(root)?;
         Ok(data.listed_profile(data.root_number(root)?))
+    }
+
+    /// The name of a payer for lists. Another payer than the customer has it in the latest contract's `bill_to`.
+    pub fn listed_name(&self, root: &AccountId, payer: &str) -> String {
+        if payer == root.as_str() {
+            return self.listed_profile(root).unwrap_or_default().name;
+        }
+        let latest = self.contracts(root).ok().and_then(|versions| versions.last().cloned());
+        let entries = latest.map(|version| BillToDocument::in_contract(&version.document)).unwrap_or_default();
+        let entry = payer.parse().ok().and_then(|payer| BillToDocument::of(&entries, &payer));
+        entry.and_then(|entry| entry.name.clone()).unwrap_or_default()
     }
 
     /// The first `most` customers after an id whose [listed profile](View::listed_profile) matches.

@@ -11,14 +11,22 @@ impl View {
     /// The number of the bill whose profile the bill with this `number` shows.
     ///
     /// A correction or a credit note keeps the tax of its cycle. If the customer has changed its country or tax
-    /// location since, or lost its tax id, it shows the latest profile that this tax was due for.
+    /// location since, or lost its tax id, it shows the latest profile that this tax was due for. A credit note also
+    /// keeps the tax id of its invoice.
     #[doc(hidden)]
     pub fn taxed_recipient(&self, body: &BillBody, number: u64) -> u64 {
         let basis = body.contract.as_ref().map(|contract| &contract.basis);
-        basis
-            .filter(|basis| basis.residence != Residence::default() && body.credit_rules().prints_details)
-            .and_then(|basis| last_fitting_bill(&self.profile_history(&body.root).ok()?, basis, number))
-            .unwrap_or(number)
+        let basis = basis.filter(|basis| basis.residence != Residence::default() && body.credit_rules().prints_details);
+        let credited = body.refund.as_ref().filter(|_| body.rules().fixes_tax_addresses);
+        let history = (basis.is_some() || credited.is_some()).then(|| self.profile_history(&body.root).ok());
+        let Some(history) = history.flatten() else { return number };
+        let fitting = |number| basis.and_then(|basis| last_fitting_bill(&history, basis, number)).unwrap_or(number);
+        let (latest, invoiced) = (fitting(number), credited.map(|bill| fitting(bill.number)));
+        let has_other_id = |invoiced: &u64| {
+            let profiles = history.of_bill(*invoiced).zip(history.of_bill(latest));
+            profiles.is_some_and(|(then, now)| !then.tax_id.is_empty() && then.tax_id != now.tax_id)
+        };
+        invoiced.filter(has_other_id).unwrap_or(latest)
     }
 }
 

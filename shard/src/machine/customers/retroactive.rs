@@ -8,6 +8,7 @@ use super::amendment::{CatalogueOf, document_of};
 use super::root_row::{ContractVersion, RootRow};
 use super::versions::check_successor;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::Rules;
 use crate::base::time::{CycleId, CycleOrDay, Timestamp};
 use crate::billing::invoicing::cycle::Inputs;
 use crate::contract::document::{ClauseDocument, ContractDocument, SubscriptionDocument};
@@ -98,8 +99,8 @@ impl RootRow {
         let billed = inputs.contract.map_or(0, |(version, _)| version);
         let amends = |version: &&ContractVersion| version.version > billed && version.amended_cycles().contains(&cycle);
         if let Some(version) = self.contracts.iter().filter(amends).max_by_key(|version| version.version) {
-            let is_in_force = version.until.is_none_or(|until| cycle < until);
-            inputs.contract = is_in_force.then_some((version.version, version.hash));
+            inputs.contract =
+                version.lasts(cycle, Rules::of(inputs.machine)).then_some((version.version, version.hash));
         }
     }
 

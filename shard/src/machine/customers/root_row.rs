@@ -1,20 +1,20 @@
 //! A hierarchy in full, with its contracts and cycles, and the versions that govern a cycle of it. Where it lies, and
 //! the short form of plain customers, is in [`super::roots`].
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::account::tree::Hierarchy;
 use crate::base::calendar::Calendar;
 use crate::base::hash::Hash;
-use crate::base::id::{AccountId, CatalogueName};
-use crate::base::location::{Location, TaxAddress};
+use crate::base::id::AccountId;
+use crate::base::location::Location;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::residence::Residence;
 use crate::base::rules::Rules;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::billing_run::Plan;
-use crate::billing::invoicing::cycle::{Cycles, Inputs};
+use crate::billing::invoicing::cycle::Cycles;
 use crate::contract::document::ContractDocument;
 use crate::contract::past_grants::PastGrants;
 use crate::contract::terms::Contract;
@@ -65,6 +65,15 @@ impl ContractVersion {
             is_amendment: false,
             amends_until: None,
         }
+    }
+
+    pub(in crate::machine) fn has_ended(&self, cycle: CycleId) -> bool {
+        self.until.is_some_and(|until| until <= cycle)
+    }
+
+    /// Whether any of its terms still apply in a cycle.
+    pub(in crate::machine) fn lasts(&self, cycle: CycleId, rules: Rules) -> bool {
+        rules.taxes_outlast_contracts || !self.has_ended(cycle)
     }
 
     pub(in crate::machine) fn may_have_commitment(&self) -> bool {
@@ -154,71 +163,31 @@ pub struct EarlierAddress {
 }
 
 impl RootRow {
-    /// The address that taxes an open cycle. The cycle's first invoice or its end fixes it, and a void renews it.
-    pub(in crate::machine) fn tax_address_in(&self, cycle: CycleId, rules: Rules) -> TaxAddress<'_> {
-        let invoiced = self.cycles.bills_of(cycle).filter_map(|(run, _)| Some(&run?.inputs)).last();
-        let invoiced = invoiced.filter(|inputs| !inputs.is_shadow && rules.fixes_tax_addresses);
-        let ended = self.earlier_addresses.iter().find(|earlier| cycle < earlier.until);
-        let (residence, location) = match (invoiced, ended) {
-            (Some(inputs), _) => (inputs.residence, &inputs.location),
-            (None, Some(earlier)) => (earlier.residence, &earlier.location),
-            (None, None) => (self.residence, &self.location),
-        };
-        TaxAddress { residence, location, rules }
-    }
-
-    /// The same for a caller outside the state machine.
-    pub fn residence_and_location(&self, cycle: CycleId, rules: Rules) -> (Residence, &Location) {
-        let address = self.tax_address_in(cycle, rules);
-        (address.residence, address.location)
-    }
-
-    /// The versions that govern a cycle now. Of one before the catalogue's first version the first stands in: such a
-    /// cycle is before the hierarchy's first too.
-    pub(in crate::machine) fn inputs_at(
-        &self,
-        cycle: CycleId,
-        (catalogues, compiled): (&BTreeMap<CatalogueName, Vec<CatalogueVersion>>, CompiledCatalogue<'_>),
-        machine: u32,
-    ) -> Inputs {
-        let versions = catalogues.get(&self.hierarchy.catalogue).expect("a hierarchy's catalogue is in use");
-        let version = governing(versions, &self.hierarchy.root, cycle)
-            .or(versions.first())
-            .expect("a catalogue in use has a version");
-        let address = self.tax_address_in(cycle, Rules::of(machine));
-        Inputs {
-            catalogue_version: version.version,
-            catalogue_hash: version.hash,
-            contract: self.contract_at(cycle).map(|contract| (contract.version, contract.hash)),
-            residence: address.residence,
-            location: address.location.clone(),
-            machine,
-            is_shadow: self
-                .cycles
-                .is_shadow(cycle)
-                .unwrap_or_else(|| starts_in_shadow(&self.hierarchy, cycle, || compiled(&version.hash))),
-        }
-    }
-
     /// What may be due outside closes at a stamp.
     pub(in crate::machine) fn plan(&self, stamp: Timestamp) -> Plan<'_> {
         let cycles = &self.cycles;
         let running = if stamp < cycles.end(cycles.open) { cycles.open } else { cycles.open.next() };
         let bought = self.contract_at(running).filter(|contract| contract.automatic.purchases);
-        let settles =
-            |version: u32| self.contracts.iter().any(|own| own.version == version && own.automatic.shortfalls);
-        let last = cycles.cut.last().and_then(|cut| cut.inputs.contract.as_ref());
+        let last = cycles.cut.last().and_then(|cut| Some((cut.cycle, cut.inputs.contract?.0)));
+        let settles = |(cycle, number): (CycleId, u32)| {
+            let version = self.contracts.iter().find(|version| version.version == number);
+            version.is_some_and(|version| version.automatic.shortfalls && !version.has_ended(cycle))
+        };
         Plan {
             days: &self.hierarchy.interim.days,
             purchases: bought.map(|contract| contract.version),
-            shortfalls: last.is_some_and(|(version, _)| settles(*version)),
+            shortfalls: last.is_some_and(settles),
         }
     }
 
     /// The contract version that governs a cycle.
     pub fn contract_at(&self, cycle: CycleId) -> Option<&ContractVersion> {
-        let latest = self.contracts.iter().rev().find(|version| version.effective <= cycle)?;
-        latest.until.is_none_or(|until| cycle < until).then_some(latest)
+        self.contracts.iter().rfind(|version| version.effective <= cycle).filter(|latest| !latest.has_ended(cycle))
+    }
+
+    /// The contract version that a cycle's bills name. Only its taxes apply if it has ended.
+    pub fn billed_contract(&self, cycle: CycleId, rules: Rules) -> Option<&ContractVersion> {
+        self.contracts.iter().rfind(|version| version.effective <= cycle).filter(|latest| latest.lasts(cycle, rules))
     }
 }
 

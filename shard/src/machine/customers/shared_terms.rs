@@ -1,23 +1,26 @@
 //! The state that links a customer to the shared terms of its catalogue.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::root_row::{ContractVersion, RootRow};
-use crate::base::location::TaxAddress;
+use super::cycle_address::CycleAddress;
+use super::root_row::{CompiledCatalogue, ContractVersion, RootRow, governing, starts_in_shadow};
+use crate::base::id::CatalogueName;
 use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
-use crate::base::residence::Residence;
 use crate::base::rules::Rules;
 use crate::base::time::CycleId;
 use crate::base::work::{CHECK_STEPS_MAX, Work};
 use crate::billing::invoicing::cycle::Inputs;
 use crate::contract::document::ContractDocument;
+use crate::contract::shared::address_gaps::AddressGaps;
 use crate::contract::shared::basis::TermsBasis;
 use crate::contract::shared::merge::{TermsSource, overrides};
 use crate::contract::shared::tax_selection::ContractAddress;
 use crate::contract::terms::Contract;
+use crate::machine::command::CatalogueVersion;
 use crate::pricing::catalogue::Catalogue;
-use crate::pricing::shared_terms::SharedTerms;
+use crate::pricing::shared_terms::{SharedTerms, tax_rates_at};
 
 impl ContractVersion {
     /// Whether it may have anything that a shared contract can conflict with. The document is not parsed.
@@ -27,16 +30,69 @@ impl ContractVersion {
     }
 }
 
-impl Inputs {
-    pub(in crate::machine) fn tax_address(&self) -> TaxAddress<'_> {
-        TaxAddress { residence: self.residence, location: &self.location, rules: Rules::of(self.machine) }
-    }
-}
-
 impl RootRow {
+    /// The versions that govern a cycle now. Of one before the catalogue's first version the first stands in: such a
+    /// cycle is before the hierarchy's first too.
+    pub(in crate::machine) fn inputs_at(
+        &self,
+        cycle: CycleId,
+        (catalogues, compiled): (&BTreeMap<CatalogueName, Vec<CatalogueVersion>>, CompiledCatalogue<'_>),
+        machine: u32,
+    ) -> Inputs {
+        let versions = catalogues.get(&self.hierarchy.catalogue).expect("a hierarchy's catalogue is in use");
+        let version = governing(versions, &self.hierarchy.root, cycle)
+            .or(versions.first())
+            .expect("a catalogue in use has a version");
+        let (rules, catalogue) = (Rules::of(machine), compiled(&version.hash));
+        let CycleAddress { residence, location, bill_to, .. } =
+            self.address_in(cycle, rules, catalogue.as_ref().map_or(&[], |catalogue| &catalogue.shared));
+        Inputs {
+            catalogue_version: version.version,
+            catalogue_hash: version.hash,
+            contract: self.billed_contract(cycle, rules).map(|contract| (contract.version, contract.hash)),
+            residence,
+            location,
+            bill_to,
+            machine,
+            is_shadow: self
+                .cycles
+                .is_shadow(cycle)
+                .unwrap_or_else(|| starts_in_shadow(&self.hierarchy, cycle, || catalogue)),
+        }
+    }
+
+    /// The address that taxes an open cycle under the `shared` terms of its catalogue.
+    pub fn address_in(&self, cycle: CycleId, rules: Rules, shared: &[SharedTerms]) -> CycleAddress {
+        self.deciding_address(cycle, (self.billed_contract(cycle, rules), self.fixed_address(cycle, rules)), shared)
+    }
+
+    /// An address that cannot decide the rate is not `fixed` after all, or nothing could release the cycle's bills.
+    pub(in crate::machine) fn deciding_address(
+        &self,
+        cycle: CycleId,
+        (own, fixed): (Option<&ContractVersion>, CycleAddress),
+        shared: &[SharedTerms],
+    ) -> CycleAddress {
+        let present = self.present_address(fixed.rules);
+        let own = own.map(|version| &*version.document);
+        if fixed == present || self.address_gaps(cycle, (own, &fixed), shared).is_empty() { fixed } else { present }
+    }
+
+    /// The gaps of a cycle's addresses under a canonical contract. Rating reports terms that cannot be read.
+    pub(in crate::machine) fn address_gaps(
+        &self,
+        cycle: CycleId,
+        terms: (Option<&[u8]>, &CycleAddress),
+        shared: &[SharedTerms],
+    ) -> AddressGaps {
+        let has_rates = terms.1.rules.holds_undecided_taxes && tax_rates_at(shared, cycle).is_some();
+        let gaps = has_rates.then(|| self.with_source(cycle, terms, shared, |source| source.address_gaps()).ok());
+        gaps.flatten().unwrap_or_default()
+    }
+
     /// The address for a use that issues no bill.
-    fn tax_address(&self, cycle: CycleId) -> TaxAddress<'_> {
-        self.tax_address_in(cycle, Rules::NEWEST)
+    fn estimated_address(&self, cycle: CycleId, catalogue: &Catalogue) -> CycleAddress {
+        self.address_in(cycle, Rules::NEWEST, &catalogue.shared)
     }
 
     /// Whether only its lack of documents shows that it was imported. The first document would hide that.
@@ -51,23 +107,24 @@ impl RootRow {
         self.contracts.iter().find(is_first).filter(|_| self.was_imported())
     }
 
-    /// The facts that select the shared terms for one of the customer's contract versions, except its location.
-    pub fn terms_basis(&self, own: Option<&ContractDocument>, residence: Residence) -> TermsBasis {
+    /// The facts that select the shared terms for one of the customer's contract versions.
+    pub fn terms_basis(&self, own: Option<&ContractDocument>, address: &CycleAddress) -> TermsBasis {
         let overrides = own.filter(|contract| contract.name.is_some()).and_then(|contract| {
             overrides(&ContractDocument::from_json(&self.imported_contract()?.document).ok()?, contract)
         });
-        TermsBasis { residence, overrides, ..TermsBasis::default() }
+        let CycleAddress { residence, location, bill_to, .. } = address.clone();
+        TermsBasis { residence, location, overrides, bill_to }
     }
 
-    /// A cycle's contract with the shared terms of its catalogue. `None` if none apply.
+    /// A cycle's contract with the shared terms of its catalogue. `None` if it applies as it is.
     /// `CycleTerms::key` must cover every input.
     pub(in crate::machine) fn merged_contract(
         &self,
         cycle: CycleId,
-        (own, address): (Option<&ContractVersion>, TaxAddress<'_>),
+        (own, address): (Option<&ContractVersion>, &CycleAddress),
         catalogue: &Catalogue,
     ) -> Result<Option<Contract>, Refusal> {
-        if catalogue.shared.is_empty() {
+        if catalogue.shared.is_empty() && own.is_none_or(|version| !version.has_ended(cycle)) {
             return Ok(None);
         }
         self.with_source(cycle, (own.map(|own| &*own.document), address), &catalogue.shared, |source| {
@@ -83,7 +140,7 @@ impl RootRow {
         (catalogue, rules): (&Catalogue, Rules),
     ) -> Result<Option<ContractAddress>, Refusal> {
         let own = own.map(|version| &*version.document);
-        self.with_source(cycle, (own, self.tax_address_in(cycle, rules)), &catalogue.shared, |source| {
+        self.with_source(cycle, (own, &self.present_address(rules)), &catalogue.shared, |source| {
             source.contract_address()
         })
     }
@@ -95,9 +152,11 @@ impl RootRow {
         cycle: CycleId,
         catalogue: &Catalogue,
     ) -> Result<Option<Contract>, Refusal> {
-        self.with_source(cycle, (own, self.tax_address(cycle)), &catalogue.shared, |source| match source.compile()? {
-            None => source.own.map(Contract::read).transpose().map_err(|problems| refusal_of(&problems)),
-            merged => Ok(merged),
+        self.with_source(cycle, (own, &self.estimated_address(cycle, catalogue)), &catalogue.shared, |source| {
+            match source.compile()? {
+                None => source.own.map(Contract::read).transpose().map_err(|problems| refusal_of(&problems)),
+                merged => Ok(merged),
+            }
         })
     }
 
@@ -109,8 +168,12 @@ impl RootRow {
         catalogue: &Catalogue,
     ) -> Result<Arc<Contract>, Refusal> {
         let compile = |source: TermsSource<'_>| source.compile_with(Some(compiled.hash));
-        let merged =
-            self.with_document(cycle, (Some(own), self.tax_address_in(cycle, rules)), &catalogue.shared, compile)?;
+        let merged = self.with_document(
+            cycle,
+            (Some(own), &self.address_in(cycle, rules, &catalogue.shared)),
+            &catalogue.shared,
+            compile,
+        )?;
         Ok(merged.map_or_else(|| compiled.clone(), Arc::new))
     }
 
@@ -124,8 +187,12 @@ impl RootRow {
         if catalogue.shared.iter().all(|terms| terms.name.is_none()) {
             return Ok(None);
         }
-        let merged = self
-            .with_document(cycle, (Some(own), self.tax_address(cycle)), &catalogue.shared, |source| source.merge())?;
+        let merged = self.with_document(
+            cycle,
+            (Some(own), &self.estimated_address(cycle, catalogue)),
+            &catalogue.shared,
+            |source| source.merge(),
+        )?;
         Ok(merged.map(|(document, _)| document))
     }
 
@@ -137,7 +204,7 @@ impl RootRow {
         shared: &[SharedTerms],
     ) -> Result<Option<ContractDocument>, Refusal> {
         let own = self.contracts.iter().find(|own| inputs.contract.is_some_and(|(version, _)| version == own.version));
-        self.with_source(cycle, (own.map(|own| &*own.document), inputs.tax_address()), shared, |source| {
+        self.with_source(cycle, (own.map(|own| &*own.document), &inputs.address()), shared, |source| {
             Ok(source.merge()?.map(|(document, _)| document).or_else(|| source.own.cloned()))
         })
     }
@@ -146,8 +213,13 @@ impl RootRow {
     pub(in crate::machine) fn merge_errors(&self, cycle: CycleId, catalogue: &Catalogue) -> Vec<String> {
         let own = self.contract_at(cycle).filter(|version| version.has_terms()).map(|version| &*version.document);
         let merged = own.and_then(|own| {
-            self.with_source(cycle, (Some(own), self.tax_address(cycle)), &catalogue.shared, |source| source.merge())
-                .ok()?
+            self.with_source(
+                cycle,
+                (Some(own), &self.estimated_address(cycle, catalogue)),
+                &catalogue.shared,
+                |source| source.merge(),
+            )
+            .ok()?
         });
         let Some((document, _)) = merged else { return Vec::new() };
         let work = Work::checking(CHECK_STEPS_MAX);
@@ -158,7 +230,7 @@ impl RootRow {
     fn with_source<T>(
         &self,
         cycle: CycleId,
-        (own, address): (Option<&[u8]>, TaxAddress<'_>),
+        (own, address): (Option<&[u8]>, &CycleAddress),
         shared: &[SharedTerms],
         read: impl FnOnce(TermsSource<'_>) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
@@ -170,12 +242,12 @@ impl RootRow {
     fn with_document<T>(
         &self,
         cycle: CycleId,
-        (own, address): (Option<&ContractDocument>, TaxAddress<'_>),
+        (own, address): (Option<&ContractDocument>, &CycleAddress),
         shared: &[SharedTerms],
         read: impl FnOnce(TermsSource<'_>) -> T,
     ) -> T {
         let (customer, first) = (&self.hierarchy.root, self.hierarchy.first);
-        let basis = &TermsBasis { location: address.location.clone(), ..self.terms_basis(own, address.residence) };
+        let basis = &self.terms_basis(own, address);
         read(TermsSource { customer, first, cycle, own, shared, basis, rules: address.rules })
     }
 }

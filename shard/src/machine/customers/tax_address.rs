@@ -1,14 +1,85 @@
-//! Changes the address that taxes a customer. Cycles that have ended keep the one that they ended with.
+//! Checks and changes the address that taxes a customer. Cycles that have ended keep the one that they ended with.
+
+use std::sync::Arc;
 
 use super::root_row::{EarlierAddress, RootRow};
-use crate::base::location::{Location, TaxAddress};
+use super::roots::Root;
+use crate::base::id::{AccountId, CatalogueName};
+use crate::base::location::{AddressGap, Location, TaxAddress};
+use crate::base::party::BillToDocument;
+use crate::base::profile::CustomerProfile;
+use crate::base::refusal::{Reason, Refusal};
 use crate::base::residence::Residence;
+use crate::base::rules::Rules;
 use crate::base::time::CycleId;
-use crate::machine::state::LiveSlot;
+use crate::contract::document::ContractDocument;
+use crate::contract::shared::address_gaps::AddressGaps;
+use crate::contract::shared::tax_selection::{ContractAddress, TaxSelector};
+use crate::machine::state::{LiveSlot, State};
+
+/// Tests profiles against the tax rates of one catalogue and contract.
+pub(super) struct AddressCheck {
+    rates: TaxSelector,
+    contract: ContractAddress,
+    rules: Rules,
+}
+
+impl AddressCheck {
+    /// Rejects a profile whose address cannot decide the tax rate.
+    pub fn check(&self, customer: &AccountId, profile: &CustomerProfile) -> Result<(), Refusal> {
+        let (location, rules) = (&profile.location(), self.rules);
+        let address = self.contract.complete(TaxAddress { residence: profile.residence(rules), location, rules });
+        let lacks_country = !(address.residence.has_country() || profile.address.is_empty() && location.is_empty());
+        let gap = if lacks_country { Some(AddressGap::Country) } else { self.rates.gap(address) };
+        let gaps = AddressGaps { customer: gap, ..AddressGaps::default() };
+        gaps.describe(customer, customer).map_or(Ok(()), |why| Err(Refusal::new(Reason::InvalidValue, why)))
+    }
+}
+
+impl State {
+    /// `None` if the customer's tax does not depend on its address now.
+    pub(super) fn address_check(&self, (root, catalogue): (&Root, &CatalogueName)) -> Option<AddressCheck> {
+        let (rules, cycle) = (Rules::of(self.machine), root.calendar().cycle_at(self.stamp).max(root.open()));
+        let catalogue = self.catalogue_of(catalogue, root.name(), cycle)?;
+        let rates = TaxSelector::at(&catalogue.shared, cycle).ok()?;
+        let rates = rates.filter(|rates| rates.uses_address() && rules.holds_undecided_taxes)?;
+        let row = root.row();
+        let contract = row.contract_address(cycle, row.billed_contract(cycle, rules), (&catalogue, rules)).ok()??;
+        Some(AddressCheck { rates, contract, rules })
+    }
+
+    /// Rejects a contract version with a new or changed address in `bill_to` that cannot decide the tax rate.
+    pub(super) fn check_bill_to(
+        &self,
+        row: &RootRow,
+        (document, json): (&ContractDocument, &[u8]),
+        effective: CycleId,
+    ) -> Result<(), Refusal> {
+        let (customer, rules) = (&document.root, Rules::of(self.machine));
+        let cycle = row.hierarchy.calendar.cycle_at(self.stamp).max(effective);
+        let catalogue = self.catalogue_of(&row.hierarchy.catalogue, customer, cycle);
+        let Some(catalogue) = catalogue.filter(|_| !document.bill_to.is_empty()) else { return Ok(()) };
+        let gaps = row.address_gaps(cycle, (Some(json), &row.present_address(rules)), &catalogue.shared);
+        let known =
+            row.contracts.last().map(|latest| BillToDocument::in_contract(&latest.document)).unwrap_or_default();
+        let is_new = |entry: &&BillToDocument| {
+            let before = known.iter().find(|other| other.payer == entry.payer).cloned().unwrap_or_default();
+            ContractAddress::of_entry(entry, rules) != ContractAddress::of_entry(&before, rules)
+        };
+        let mut entered = document.bill_to.iter().filter(is_new);
+        let why = entered.find_map(|entry| gaps.describe(customer, entry.payer.as_ref().unwrap_or(customer)));
+        why.map_or(Ok(()), |why| Err(Refusal::new(Reason::InvalidDocument, why)))
+    }
+}
 
 impl LiveSlot {
     /// Records the facts of a customer's profile that select its tax rates, for the cycles that have not fixed theirs.
-    pub(in crate::machine) fn set_tax_address(&mut self, number: u32, residence: Residence, location: Location) {
+    pub(in crate::machine) fn set_tax_address(
+        &mut self,
+        number: u32,
+        (residence, location): (Residence, Location),
+        rules: Rules,
+    ) {
         match self.data.roots[number].plain() {
             Some(plain) if plain.residence == residence && *plain.location() == location => (),
             Some(plain) if plain.cut.is_none() => self.data.roots.change_plain(number, |plain| {
@@ -19,6 +90,9 @@ impl LiveSlot {
             _ => {
                 let row = self.row_mut(number);
                 (row.residence, row.location) = (residence, location);
+                if !row.cycles.unbillable.is_empty() && rules.holds_undecided_taxes {
+                    Arc::make_mut(&mut row.cycles).retry_unbillable();
+                }
             }
         }
     }

@@ -385,6 +385,8 @@ pub struct Inputs {
     pub location: String,
     #[prost(bool, tag = "55")]
     pub is_shadow: bool,
+    #[prost(bytes = "vec", tag = "60")]
+    pub bill_to: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -419,6 +421,8 @@ pub struct BilledRoot {
     /// Postcard, as in the ledger.
     #[prost(bytes = "vec", tag = "10")]
     pub sales: Vec<u8>,
+    #[prost(uint32, repeated, tag = "11")]
+    pub taxed_at_zero: Vec<u32>,
 }
 
 /// A bill's content, and its envelope once it is issued.

@@ -7,6 +7,7 @@ use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Currency, Slot};
 use crate::base::location::Location;
 use crate::base::money::{Money, Quantity, Rate};
+use crate::base::party::BillToDocument;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::residence::Residence;
 use crate::base::rules::{machine_from_wire, machine_to_wire};
@@ -118,6 +119,7 @@ pub(super) fn billed_to_wire(billed: &BilledRoot) -> wire::BilledRoot {
         payables: billed.payables.iter().copied().map(money_to_wire).collect(),
         sales: sales_to_wire(&billed.sales),
         unpriced: billed.unpriced,
+        taxed_at_zero: billed.taxed_at_zero.clone(),
     }
 }
 
@@ -133,6 +135,7 @@ pub(super) fn billed_from_wire(billed: &wire::BilledRoot) -> Result<BilledRoot, 
         payables: billed.payables.iter().map(|own| money_from_wire(own)).collect::<Result<_, _>>()?,
         sales: sales_from_wire(&billed.sales)?,
         unpriced: billed.unpriced,
+        taxed_at_zero: billed.taxed_at_zero.clone(),
     })
 }
 
@@ -279,6 +282,7 @@ pub(super) fn inputs_to_wire(inputs: &Inputs) -> wire::Inputs {
         contract_hash: contract.map_or(Vec::new(), |(_, hash)| hash.to_vec()),
         residence: inputs.residence.code(),
         location: inputs.location.code().to_owned(),
+        bill_to: BillToDocument::list_to_wire(&inputs.bill_to),
         is_shadow: inputs.is_shadow,
         machine: machine_to_wire(inputs.machine),
     }
@@ -298,6 +302,7 @@ pub(super) fn inputs_from_wire(inputs: Option<&wire::Inputs>) -> Result<Inputs, 
         contract,
         residence: Residence::from_code(inputs.residence)?,
         location: Location::from_code(&inputs.location),
+        bill_to: BillToDocument::list_from_wire(&inputs.bill_to)?,
         machine,
         is_shadow: inputs.is_shadow,
     })

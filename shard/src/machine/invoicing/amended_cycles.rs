@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::run_inputs::RunContext;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::Rules;
 use crate::base::rules::{Feature, supports};
 use crate::base::time::CycleId;
 use crate::billing::invoicing::cycle::Inputs;
@@ -87,7 +88,7 @@ impl RunContext<'_> {
     /// the versions that govern it stand in. The node's preview has loaded the cycle and checked its own.
     fn check_amended(&self, cycle: CycleId, before: &RootRow, row: &RootRow) -> Result<(), Refusal> {
         let billed = self.inputs(before, cycle);
-        let version = row.contract_at(cycle);
+        let version = row.billed_contract(cycle, Rules::of(billed.machine));
         let amended = Inputs { contract: version.map(|version| (version.version, version.hash)), ..billed.clone() };
         let needs_void = |why: &str| {
             let detail = format!(
@@ -106,7 +107,7 @@ impl RunContext<'_> {
         if taxes(&billed) != taxes(&amended) {
             return Err(needs_void("its bills have other tax or currency clauses, which a correction cannot change"));
         }
-        let Some(version) = version else { return Ok(()) };
+        let Some(version) = version.filter(|version| !version.has_ended(cycle)) else { return Ok(()) };
         if document_of(version).is_some_and(|document| check_newer_fields(&document, billed.machine).is_err()) {
             return Err(needs_void("it keeps the billing rules of an earlier release, which lack some of the terms"));
         }

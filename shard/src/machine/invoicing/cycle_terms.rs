@@ -5,10 +5,11 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::base::hash::Hash;
-use crate::base::location::TaxAddress;
+use crate::base::party::BillToDocument;
 use crate::base::refusal::Refusal;
 use crate::base::time::CycleId;
 use crate::contract::terms::Contract;
+use crate::machine::customers::cycle_address::CycleAddress;
 use crate::machine::customers::root_row::{ContractVersion, RootRow};
 use crate::pricing::catalogue::Catalogue;
 
@@ -17,7 +18,7 @@ pub struct CycleTerms<'a> {
     pub(super) row: &'a RootRow,
     pub(super) cycle: CycleId,
     pub(super) version: Option<&'a ContractVersion>,
-    pub(super) address: TaxAddress<'a>,
+    pub(super) address: &'a CycleAddress,
     pub(super) catalogue: &'a Catalogue,
 }
 
@@ -46,6 +47,7 @@ impl CycleTerms<'_> {
             hasher.update(&number.to_le_bytes());
         }
         hasher.update(address.location.code().as_bytes()).update(&[0]);
+        hasher.update(&BillToDocument::list_to_wire(&address.bill_to));
         *hasher.update(&catalogue.hash).update(row.hierarchy.root.as_str().as_bytes()).finalize().as_bytes()
     }
 

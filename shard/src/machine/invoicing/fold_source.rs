@@ -19,6 +19,7 @@ use crate::billing::invoicing::kind::{Cause, Kind, Void};
 use crate::billing::invoicing::run_documents::RatingRun;
 use crate::billing::invoicing::stated_order::check_stated_order;
 use crate::billing::invoicing::top_up::top_up_invoices;
+use crate::billing::invoicing::undecided_tax::check_tax_addresses;
 use crate::billing::invoicing::void::credit_note;
 use crate::billing::standing::entitlements::CurrentEntitlements;
 use crate::contract::balance::BalanceKey;
@@ -97,6 +98,8 @@ impl FoldSource {
             until: if self.kind.is_early() { self.until } else { Timestamp(i64::MAX) },
             without_history: false,
             own_shortfalls: self.kind.has_shortfalls(),
+            keeps_draws: false,
+            overdrafts: Default::default(),
             settled: BTreeMap::new(),
             drawn: BTreeMap::new(),
             credited: Default::default(),
@@ -179,6 +182,8 @@ impl FoldSource {
             }
             _ => {}
         }
+        let contract = self.contract.as_ref().map(|rated| &*rated.contract);
+        check_tax_addresses(contract, &documents.bodies).map_err(|error| error.to_string())?;
         Ok(documents)
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::base::id::CatalogueName;
+use crate::base::party::BillToDocument;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::{Feature, Rules, supports};
 use crate::base::time::{CycleId, Timestamp};
@@ -105,6 +106,14 @@ impl RunContext<'_> {
         {
             (inputs.catalogue_version, inputs.catalogue_hash) = (version.version, version.hash);
         }
+
+        // A cycle without charges was closed whatever its address lacked.
+        if let Some(catalogue) =
+            self.blobs.catalogue(&inputs.catalogue_hash).filter(|_| cause.takes_late_usage() && !interim)
+        {
+            let own = row.contracts.iter().find(|version| inputs.contract == Some((version.version, version.hash)));
+            inputs.set_address(row.deciding_address(cycle, (own, inputs.address()), &catalogue.shared));
+        }
         let is_older = Rules::of(self.machine).has_open_items() && !Rules::of(inputs.machine).has_open_items();
         let credit_rules = (is_older && row.cycles.refunds_of(cycle).next().is_some()).then_some(self.machine);
         BillingRun { cycle, index: self.index, at: self.at, interim, cause, inputs, credit_rules }
@@ -134,7 +143,8 @@ impl RunContext<'_> {
         }
 
         let latest = self.version(row, CycleId::LAST).filter(|_| void.latest_catalogue);
-        let contract = row.contract_at(cycle);
+        let rules = Rules::of(self.machine);
+        let contract = row.billed_contract(cycle, rules);
         if let Some(latest) = latest {
             let billed = self.run(row, cycle, Cause::Void(void.clone())).inputs.catalogue_hash;
             let [billed, newest] = [&billed, &latest.hash].map(|hash| self.blobs.catalogue(hash));
@@ -150,8 +160,8 @@ impl RunContext<'_> {
         }
         let run_of = |void: Void| {
             let mut run = self.run(row, cycle, Cause::Void(Void { contract: None, ..void }));
-            (run.inputs.contract, run.inputs.residence) = (contract.map(|own| (own.version, own.hash)), row.residence);
-            run.inputs.location = row.location.clone();
+            run.inputs.contract = contract.map(|own| (own.version, own.hash));
+            run.inputs.set_address(row.present_address(rules));
             if let Some(latest) = latest {
                 (run.inputs.catalogue_version, run.inputs.catalogue_hash) = (latest.version, latest.hash);
             }
@@ -160,7 +170,9 @@ impl RunContext<'_> {
 
         let (terms, mut compared) = (self.tax_terms(row, cycle, &run_of(void.clone()).inputs), BTreeMap::new());
         let mut has_other_tax = |inputs: &Inputs| {
-            let key = (inputs.contract, inputs.catalogue_version, inputs.residence.code(), inputs.location.clone());
+            let address =
+                (inputs.residence.code(), inputs.location.clone(), BillToDocument::list_to_wire(&inputs.bill_to));
+            let key = (inputs.contract, inputs.catalogue_version, address);
             *compared.entry(key).or_insert_with(|| self.tax_terms(row, cycle, inputs) != terms)
         };
         let run = run_of(row.cycles.complete_void(cycle, (void, self.machine), &mut has_other_tax)?);

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use super::cycle_terms::CycleTerms;
 use super::fold_source::{FoldContract, FoldSource, NoSource};
 use crate::base::id::AccountId;
-use crate::base::location::TaxAddress;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::Rules;
@@ -16,13 +15,14 @@ use crate::billing::invoicing::cycle::{BillingRun, Cycles, Inputs, Status};
 use crate::billing::invoicing::kind::Kind;
 use crate::contract::balance::BalanceKey;
 use crate::contract::terms::Contract;
+use crate::machine::customers::cycle_address::CycleAddress;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, CatalogueVersion, ContractVersion, RootRow, SlotData, governing};
 use crate::pricing::catalogue::Catalogue;
 
 /// Compiles a contract version together with the shared terms of a catalogue.
 type CompileTerms<'a> =
-    &'a dyn Fn(Option<&ContractVersion>, TaxAddress<'_>, &Catalogue) -> Result<Option<Arc<Contract>>, Refusal>;
+    &'a dyn Fn(Option<&ContractVersion>, &CycleAddress, &Catalogue) -> Result<Option<Arc<Contract>>, Refusal>;
 
 impl View {
     /// The input of a fold: of a cut cycle the versions that the cut fixed, else those that govern now. Usage that came
@@ -98,8 +98,8 @@ impl View {
         });
         let year_terms = year_terms.collect::<Result<_, NoSource>>()?;
 
-        let address = fixed.map_or_else(|| row.tax_address_in(cycle, Rules::of(self.machine)), Inputs::tax_address);
-        let compiled = compile(contract, address, &catalogue)?;
+        let of_open_cycle = || row.address_in(cycle, Rules::of(self.machine), &catalogue.shared);
+        let compiled = compile(contract, &fixed.map_or_else(of_open_cycle, Inputs::address), &catalogue)?;
         let (number, hash) = contract.map(|stored| (stored.version, stored.hash)).unwrap_or_default();
         Ok(FoldSource {
             hierarchy: row.hierarchy.clone(),
@@ -163,7 +163,7 @@ impl View {
         let Some(fixed) = fixed else {
             return Ok((
                 governing(versions, &row.hierarchy.root, cycle).ok_or_else(missing)?.clone(),
-                row.contract_at(cycle),
+                row.billed_contract(cycle, Rules::of(self.machine)),
             ));
         };
         let version = versions.iter().find(|version| version.hash == fixed.catalogue_hash);

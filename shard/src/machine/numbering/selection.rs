@@ -38,8 +38,11 @@ struct SeriesPair([Rc<NumberSeries>; 2]);
 
 impl SeriesPair {
     fn need(&self, position: usize, cycle: CycleId, payable: Money) -> Option<NumberNeed> {
-        let series = &self.0[usize::from(payable < Money::ZERO)];
-        (!payable.is_zero()).then(|| NumberNeed { position, cycle, series: series.clone() })
+        (!payable.is_zero()).then(|| self.number(position, cycle, payable))
+    }
+
+    fn number(&self, position: usize, cycle: CycleId, payable: Money) -> NumberNeed {
+        NumberNeed { position, cycle, series: self.0[usize::from(payable < Money::ZERO)].clone() }
     }
 }
 
@@ -68,7 +71,11 @@ impl<'a> NumberRules<'a> {
         });
         let started = started.filter(|(_, inputs)| !inputs.is_shadow).map(|(at, _)| at);
         let Some(series) = started.and_then(|at| self.series(data, root, at)) else { return Vec::new() };
-        billed.payables.iter().enumerate().filter_map(|(at, payable)| series.need(at, billed.cycle, *payable)).collect()
+        let is_invoice = |(at, payable): &(usize, &Money)| {
+            !payable.is_zero() || billed.taxed_at_zero.binary_search(&(*at as u32)).is_ok()
+        };
+        let invoices = billed.payables.iter().enumerate().filter(is_invoice);
+        invoices.map(|(at, payable)| series.number(at, billed.cycle, *payable)).collect()
     }
 
     /// The needs of a bulk close. Corrections come last, so that each cycle takes one range of numbers.

@@ -182,10 +182,9 @@ impl PlainRoot {
     /// The days to pay according to the contract of its cut cycle.
     fn payment_days(&self) -> Option<u32> {
         match self.own_contract_at(self.until) {
-            Some(own) => payment_days_in(own?, &self.name),
-            None => {
-                self.profile.contract.as_ref().filter(|own| own.until.is_none_or(|end| self.until < end))?.payment_days
-            }
+            Some(own) if own.lasts(self.until, self.cut_rules()) => payment_days_in(own, &self.name),
+            Some(_) => None,
+            None => self.lasting_standard(self.cut_rules())?.payment_days,
         }
     }
 }

@@ -149,7 +149,8 @@ impl RowWriter {
 
 fn details_of(plain: &PlainRoot, bill: &PlainBill, corrected: Option<&IssuedBill>) -> RowDetails {
     let wire = |postings: &[Posting]| postings.iter().map(posting_to_wire).collect();
-    let contract = plain.own_contract_at(plain.until);
+    let contract =
+        plain.own_contract_at(plain.until).map(|own| Some(own).filter(|own| own.lasts(plain.until, plain.cut_rules())));
     RowDetails {
         currency: bill.currency().map(|own| own.to_string()).unwrap_or_default(),
         carried: plain.packed_carried().to_vec(),

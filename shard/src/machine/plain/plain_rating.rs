@@ -12,7 +12,7 @@ use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::Rules;
+use crate::base::rules::{Feature, Rules, supports};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::annual::year_terms::{BilledTerms, YearTerms};
 use crate::billing::body::bill::BillBody;
@@ -21,6 +21,7 @@ use crate::billing::input::FoldInput;
 use crate::billing::invoicing::cycle::{CarryForward, Cycles};
 use crate::billing::invoicing::difference::{after, further_with_hashes, is_issued};
 use crate::billing::invoicing::kind::Kind;
+use crate::billing::invoicing::undecided_tax::check_tax_addresses;
 use crate::billing::prepared::{CounterOrder, PreparedTerms};
 use crate::contract::balance::BalanceKey;
 use crate::contract::document::ANY_CUSTOMER;
@@ -31,7 +32,7 @@ use crate::contract::standard::StartDates;
 use crate::contract::tax::Tax;
 use crate::contract::terms::{Contract, Mechanism};
 use crate::machine::invoicing::fold_source::{FoldCounter, NoSource};
-use crate::machine::state::Blobs;
+use crate::machine::state::{Blobs, ContractVersion};
 use crate::pricing::catalogue::Catalogue;
 
 /// Prepared terms that are kept, about 3 kB each: ten years of start days on three contracts.
@@ -147,19 +148,25 @@ impl Rater {
             until: Timestamp(i64::MAX),
             without_history: false,
             own_shortfalls: kind.has_shortfalls(),
+            keeps_draws: false,
+            overdrafts: Default::default(),
             settled: BTreeMap::new(),
         };
         let (earlier, hash) = earlier.map_or((&[][..], [0; 32]), |(body, hash)| (std::slice::from_ref(body), hash));
         let input = after(input, earlier);
         let bodies = terms
             .fold((&input, order), &mut self.memory)
-            .and_then(|bodies| further_with_hashes(&input, bodies, (earlier, &|_| hash)));
+            .and_then(|bodies| further_with_hashes(&input, bodies, (earlier, &|_| hash)))
+            .and_then(|bodies| check_tax_addresses(input.contract, &bodies).map(|()| bodies));
         self.memory.input.put(input.counters);
         if let Some(packed) = packed {
             self.latest_balances = Some((packed, input.balances));
         }
         let mut bodies = bodies.map_err(|error| Refusal::new(Reason::InvalidDocument, error.to_string()))?;
         bodies.retain(is_issued);
+        if supports(cut.machine, Feature::TaxedZeroBills) && bodies.iter().any(BillBody::is_taxed_at_zero) {
+            return Err(Refusal::new(Reason::InvalidDocument, "a bulk close numbers no bill of zero").into());
+        }
         Ok(bodies)
     }
 }
@@ -186,8 +193,7 @@ impl TermsCache {
         let Some(terms) = terms else { return Ok(None) };
         terms.assign_tax(plain, rules);
 
-        let standard = standard.filter(|own| own.until.is_none_or(|until| plain.until < until));
-        let hash = standard.map_or(NO_OWN_CONTRACT, |standard| {
+        let hash = plain.lasting_standard(rules).map_or(NO_OWN_CONTRACT, |standard| {
             let dates = self.dates.entry(since).or_insert_with(|| StartDates::of(since));
             standard.fill(&plain.name, dates, &mut self.contract);
             *blake3::hash(&self.contract).as_bytes()
@@ -209,7 +215,7 @@ impl StandardTerms {
             return;
         }
         if let Some(tax) = shared_tax(contract) {
-            swap.assign(tax, plain.tax_address(rules));
+            contract.address_gaps.customer = swap.assign(tax, plain.tax_address(rules));
         }
     }
 }
@@ -256,15 +262,11 @@ fn prepare(
 
 /// The standard contract with the catalogue's shared terms.
 fn compile(plain: &PlainRoot, catalogue: &Catalogue, rules: Rules) -> Result<Option<Contract>, Refusal> {
-    if !catalogue.shared.is_empty() {
-        let row = plain.row();
-        if let Some(merged) =
-            row.merged_contract(plain.until, (row.contracts.first(), plain.tax_address(rules)), catalogue)?
-        {
-            return Ok(Some(merged));
-        }
+    let row = plain.row();
+    match row.merged_contract(plain.until, (row.contracts.first(), &row.present_address(rules)), catalogue)? {
+        None => row.contracts.first().map(ContractVersion::compile).transpose(),
+        merged => Ok(merged),
     }
-    plain.contract().map(|own| own.compile()).transpose()
 }
 
 fn year_terms(cycles: &Cycles, cycle: CycleId, blobs: &dyn Blobs) -> Result<Vec<YearTerms>, NoSource> {

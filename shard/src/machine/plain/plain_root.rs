@@ -102,7 +102,16 @@ impl PlainCut {
     pub(super) fn inputs(&self, contract: Option<(u32, Hash)>, plain: &PlainRoot) -> Inputs {
         let PlainCut { catalogue_version, catalogue_hash, machine, is_shadow, .. } = *self;
         let (residence, location) = (plain.residence, plain.location().clone());
-        Inputs { catalogue_version, catalogue_hash, contract, residence, location, machine, is_shadow }
+        Inputs {
+            catalogue_version,
+            catalogue_hash,
+            contract,
+            residence,
+            location,
+            bill_to: Vec::new(),
+            machine,
+            is_shadow,
+        }
     }
 }
 
@@ -219,17 +228,27 @@ impl PlainRoot {
         self.documents().is_some_and(|own| own.hierarchy.is_some() || !own.contracts.is_empty())
     }
 
-    /// `Some` where a contract version of its own has replaced the standard one by that cycle. That version may have
-    /// ended, which leaves the cycle without a contract.
-    pub(super) fn own_contract_at(&self, cycle: CycleId) -> Option<Option<&ContractVersion>> {
-        let latest = self.documents()?.contracts.iter().rfind(|version| version.effective <= cycle)?;
-        Some(latest.until.is_none_or(|until| cycle < until).then_some(latest))
+    /// The contract version of its own that has replaced the standard one by a cycle. It may have ended.
+    pub(super) fn own_contract_at(&self, cycle: CycleId) -> Option<&ContractVersion> {
+        self.documents()?.contracts.iter().rfind(|version| version.effective <= cycle)
+    }
+
+    /// The billing rules of its cut cycle.
+    pub(super) fn cut_rules(&self) -> Rules {
+        Rules::of(self.cut.as_ref().expect("only a customer that is cut has bills").machine)
+    }
+
+    /// The standard contract, if any of its terms apply to the cut cycle.
+    pub(super) fn lasting_standard(&self, rules: Rules) -> Option<&StandardContract> {
+        let lasts = |until: CycleId| self.until < until || rules.taxes_outlast_contracts;
+        self.profile.contract.as_ref().filter(|standard| standard.until.is_none_or(lasts))
     }
 
     /// The agreements of the contract that governs a cycle.
     pub(super) fn agreements(&self, cycle: CycleId) -> Cow<'_, Agreements> {
         match self.own_contract_at(cycle) {
-            Some(own) => Cow::Owned(own.map(|own| Agreements::in_contract(&own.document)).unwrap_or_default()),
+            Some(own) if own.has_ended(cycle) => Cow::Borrowed(Agreements::NONE),
+            Some(own) => Cow::Owned(Agreements::in_contract(&own.document)),
             None => {
                 let standard = self.profile.contract.as_ref().filter(|own| own.until.is_none_or(|end| cycle < end));
                 Cow::Borrowed(standard.map_or(Agreements::NONE, |own| &own.agreements))
@@ -301,8 +320,8 @@ impl PlainRoot {
         }
 
         let Some(cut) = &self.cut else { return cycles };
-        let standard = || contract.filter(|own| own.until.is_none_or(|until| cycle < until));
-        let contract = self.own_contract_at(cycle).unwrap_or_else(standard);
+        let contract =
+            self.own_contract_at(cycle).or(contract).filter(|version| version.lasts(cycle, self.cut_rules()));
         cycles.cut = vec![CutCycle {
             cycle,
             index: cut.index,

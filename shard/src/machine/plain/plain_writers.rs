@@ -65,8 +65,8 @@ impl PlainWriters {
     ) -> Result<Option<(Vec<BillBody>, bool)>, NoSource> {
         // A row cannot hold a customer's own documents, so it could not be folded again.
         if plain.has_own_terms() {
-            let bodies = view.fold_source_of(data, &plain.row(), plain.until, blobs)?.bills(&[]);
-            return Ok(bodies.ok().map(|bodies| (bodies, true)));
+            let documents = view.fold_source_of(data, &plain.row(), plain.until, blobs)?.documents(None, &[], &[]);
+            return Ok(documents.ok().map(|documents| (documents.bodies, true)));
         }
         let rank = |series: u32| self.ranks.get(data.series.rows[series as usize].metric as usize).copied();
         self.series.clear();

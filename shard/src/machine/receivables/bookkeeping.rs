@@ -23,7 +23,7 @@ use crate::books::notify::event::{Event, EventKind};
 use crate::books::notify::feed::FeedEntry;
 use crate::books::payer::{PackedPayer, Payer, Queue, WaitingPurchase};
 use crate::books::sales::payer_sales::PayerSales;
-use crate::books::session::{AMOUNT_LIMIT, BookedBill, PayerClock, Session, Surroundings};
+use crate::books::session::{BookedBill, PayerClock, Session, Surroundings};
 use crate::books::storage::payer_table::PayerKey;
 use crate::books::storage::slot_books::{PlainItems, SlotBooks};
 use crate::machine::command::{Done, Effect};
@@ -79,18 +79,6 @@ impl Blobs for BTreeMap<Hash, Arc<Catalogue>> {
 impl SlotData {
     pub(in crate::machine) fn books_mut(&mut self) -> &mut SlotBooks {
         Arc::make_mut(&mut self.books)
-    }
-
-    /// Whether a payer has books, or terms that give it some.
-    fn keeps_books(&self, key: &PayerKey, catalogue: Option<&Catalogue>) -> bool {
-        catalogue.is_some_and(|own| !own.terms.is_empty())
-            || self.books.payer(key).is_some()
-            || (key.1 == *self.roots[key.0].name() && self.books.plain_bills_of(key.0).next().is_some())
-    }
-
-    /// Whether a payer's bill is booked. One with sales is, even if the catalogue has lost its terms since.
-    fn is_booked(&self, key: &PayerKey, (payable, sales): (Money, &[Sale]), catalogue: Option<&Catalogue>) -> bool {
-        payable.0.saturating_abs() < AMOUNT_LIMIT.0 && (!sales.is_empty() || self.keeps_books(key, catalogue))
     }
 }
 
@@ -199,12 +187,15 @@ impl Bookkeeper<'_> {
             return;
         }
         let (customer, mut parties) = (data.roots[root].name().clone(), None);
+        let outside = self.payer_outside_ledger(data, root, &bills);
         // The credit notes of a void are booked together with the new bill, or their money would settle other bills.
         let mut void: Option<(PayerKey, Vec<BillWithSales>)> = None;
         for (at, (IssuedBill { payer, currency, number, issued_at, .. }, kind, payable, reverses)) in (0..).zip(bills) {
             let sales: Vec<Sale> = std::iter::from_fn(|| sales.next_if(|own| own.0 == at)).map(|own| own.1).collect();
             let (key, day) = ((root, payer), Day::of(data.roots[root].calendar().local(issued_at)));
-            let due = data.is_booked(&key, (payable, &sales), self.catalogue(data, root).as_deref()).then(|| {
+            let due = (outside.as_ref() != Some(&key.1)
+                && self.is_booked(data, &key, (payable, &sales), self.catalogue(data, root).as_deref()))
+            .then(|| {
                 let parties = parties.get_or_insert_with(|| parties_of(data, root, &inputs));
                 let own = BillToDocument::of(parties, &key.1).and_then(|own| own.payment_days);
                 let issuers = || self.blobs.catalogue(&inputs.catalogue_hash).map(|own| own.payment_days);
@@ -247,8 +238,9 @@ impl Bookkeeper<'_> {
             }
 
             let key = (*root, data.roots[*root].name().clone());
-            let due =
-                data.is_booked(&key, (*payable, sales), catalogue.as_deref()).then(|| day.plus(*payment_days as i32));
+            let due = self
+                .is_booked(data, &key, (*payable, sales), catalogue.as_deref())
+                .then(|| day.plus(*payment_days as i32));
             match dues.last_mut().filter(|run| run.1 == due) {
                 Some(run) => run.0 += 1,
                 None => dues.push((1, due)),
@@ -382,7 +374,7 @@ impl Bookkeeper<'_> {
         let (root, payer) = (&data.roots[key.0], &key.1);
         root.check_not_halted()?;
         check_payer(data, key)?;
-        if !data.keeps_books(key, self.catalogue(data, key.0).as_deref()) {
+        if !self.keeps_books(data, key, self.catalogue(data, key.0).as_deref()) {
             let catalogue = &data.catalogues[usize::from(root.catalogue())];
             let detail = format!(
                 "payer '{payer}' has no receivables ledger, because catalogue {catalogue} has no collection policy in \

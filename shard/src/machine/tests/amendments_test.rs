@@ -259,7 +259,19 @@ fn a_correction_that_fails_is_issued_later() {
 
     let (bills, payables, sales, postings, archive, unpriced) = Default::default();
     let failure = Some("out of memory".to_owned());
-    let failed = BilledRoot { root, cycle, bills, payables, sales, postings, run, archive, unpriced, failure };
+    let failed = BilledRoot {
+        root,
+        cycle,
+        bills,
+        payables,
+        taxed_at_zero: Vec::new(),
+        sales,
+        postings,
+        run,
+        archive,
+        unpriced,
+        failure,
+    };
     store.shard.ok(Command::Billed { slot: slot_of("acme"), roots: vec![failed] });
     store.shard.stamp = cycle.next().end();
     assert_eq!(corrections(&mut store), money(&["-15"]));

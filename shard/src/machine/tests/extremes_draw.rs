@@ -14,11 +14,12 @@ use crate::base::time::{CycleId, DAY, HOUR, Period, Timestamp};
 use crate::billing::invoicing::cycle::{BillHash, Posting};
 use crate::billing::invoicing::kind::{Cause, Refund};
 use crate::books::action::{BooksCommand, PayerAction, SlotAction};
+use crate::books::cash::checkout::NewCheckout;
 use crate::books::cash::instrument::Means;
 use crate::books::cash::payment::{Notice, NoticeKind, RefusalClass, Route};
 use crate::books::day::Day;
 use crate::books::ledger::PaymentId;
-use crate::books::payer::Hold;
+use crate::books::payer::{Hold, OpenCheckout};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::machine::command::*;
 use crate::placement::{SLOTS, SlotRange, slot_of};
@@ -501,6 +502,12 @@ fn books(draw: &mut Draw, now: Timestamp) -> BooksCommand {
         6 => PayerAction::WriteOff { items },
         7 => PayerAction::Begin { id },
         8 => PayerAction::Report { id, notice, by_hand: draw.one_in(2) },
+        9 => {
+            let page = OpenCheckout { id: name.clone(), payment: id, expires_at: draw.time(now) };
+            let amount = (if draw.one_in(2) { Money::ZERO } else { amount.0 }, "USD".parse().unwrap());
+            let new = draw.one_in(2).then(|| NewCheckout { page, items: Vec::new(), amount });
+            PayerAction::Checkout { closed: draw.one_in(2).then_some(name), new }
+        }
         _ => return BooksCommand { slot, cluster: 1, action: SlotAction::Look },
     };
     BooksCommand { slot, cluster: 1, action: SlotAction::Payer { payer: root.clone(), root, action } }
@@ -530,6 +537,7 @@ fn billed(draw: &mut Draw, now: Timestamp) -> BilledRoot {
         cycle: draw.cycle(now),
         payables: bills.iter().map(|_| money(draw)).collect(),
         sales: Vec::new(),
+        taxed_at_zero: Vec::new(),
         bills,
         postings: (0..draw.below(3)).map(|_| posting(draw)).collect(),
         run: draw.one_in(3).then(|| draw.number()),

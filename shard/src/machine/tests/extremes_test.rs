@@ -300,6 +300,7 @@ impl World {
             run,
             archive,
             unpriced: None,
+            taxed_at_zero: Vec::new(),
             failure: None,
         })
     }

@@ -308,6 +308,7 @@ fn fail(store: &mut TestBillStore, name: &str, run: Option<u64>) -> Done {
         cycle: cycle(name),
         bills,
         payables: Vec::new(),
+        taxed_at_zero: Vec::new(),
         sales: Vec::new(),
         postings,
         run,

@@ -134,6 +134,7 @@ impl TestBillStore {
             run,
             archive,
             unpriced,
+            taxed_at_zero: Vec::new(),
             failure: None,
         };
         let command = Command::Billed { slot: slot_of("acme"), roots: vec![billed] };

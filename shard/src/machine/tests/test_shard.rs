@@ -337,6 +337,7 @@ pub fn billed(root: &AccountId, cycle: CycleId, body: u8) -> Command {
         run: None,
         archive: Some([9; 32]),
         unpriced: None,
+        taxed_at_zero: Vec::new(),
         failure: None,
     };
     Command::Billed { slot, roots: vec![billed] }

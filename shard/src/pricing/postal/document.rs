@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::area::key_of;
 use super::index::{PostalTax, StateIndex};
-use crate::base::location::{TaxAddress, check_state, postal_forms};
+use crate::base::location::{AddressGap, TaxAddress, is_zip_code, postal_forms};
 use crate::base::problem::{DocumentPath, Problems};
 
 /// The text of all areas of one version. 40,000 postal codes take about a quarter of it.
@@ -132,17 +132,50 @@ impl PostalLookup {
         }
 
         // Without a usable state, the postal code decides.
-        let is_unknown =
-            || state.len() > 2 && check_state(&address.residence.country().unwrap_or_default(), state).is_err();
-        if !state.is_empty() && !is_unknown() {
-            return &[];
+        let listing = address.known_state().is_empty().then(|| self.listings(address).next()).flatten();
+        listing.map_or(&[], |(_, taxes)| taxes)
+    }
+
+    /// The state of an address that names none, if its postal code is listed in exactly one.
+    pub fn state_of(&self, address: TaxAddress<'_>) -> Option<&str> {
+        let mut states = self.listings(address).map(|(state, _)| state);
+        states.next().filter(|first| states.all(|state| state == *first))
+    }
+
+    /// The part that an address lacks to find its taxes, or to show that no table covers it.
+    pub fn gap(&self, address: TaxAddress<'_>) -> Option<AddressGap> {
+        let (state, [_, code, _]) = (address.known_state(), address.location.parts());
+        if !state.is_empty() {
+            let needs_code = code.is_empty() && self.tables(address, state).any(|table| table.has_local_rates);
+            return needs_code.then_some(AddressGap::PostalCode);
         }
-        let in_country = |table: &&StateIndex| table.country.has_country_of(address.residence);
-        let state_of = |key| {
-            let mut tables = self.0.iter().flat_map(|states| states.iter()).filter(in_country);
-            tables.find_map(|table| table.taxes(key).and_then(|_| self.listed(address, &table.state, code)))
-        };
-        postal_forms(address.residence, code).filter_map(key_of).find_map(state_of).unwrap_or_default()
+        if self.state_of(address).is_some() {
+            return None;
+        }
+
+        // The first three digits of a ZIP code name a postal district. A code is outside a state whose table has no
+        // code of its district.
+        let district = Some(code).filter(|code| address.residence.is_in("US") && is_zip_code(code)).and_then(|code| {
+            let [first, last] = ["00", "99"].map(|rest| key_of(&format!("{}{rest}", &code[..3])));
+            Some([first?, last?])
+        });
+        let may_cover = |table: &StateIndex| district.is_none_or(|keys| table.has_code_within(keys));
+        let is_doubtful = self.listings(address).next().is_some() || self.of_country(address).any(may_cover);
+        is_doubtful.then_some(AddressGap::State)
+    }
+
+    fn of_country(&self, address: TaxAddress<'_>) -> impl Iterator<Item = &StateIndex> {
+        let tables = self.0.iter().flat_map(|states| states.iter());
+        tables.filter(move |table| table.country.has_country_of(address.residence))
+    }
+
+    /// The states that list an address's postal code, with its taxes there. A state can come more than once.
+    fn listings(&self, address: TaxAddress<'_>) -> impl Iterator<Item = (&str, &[PostalTax])> {
+        let [_, code, _] = address.location.parts();
+        postal_forms(address.residence, code).filter_map(key_of).flat_map(move |key| {
+            let tables = self.of_country(address).filter(move |table| table.taxes(key).is_some());
+            tables.filter_map(move |table| Some((&*table.state, self.listed(address, &table.state, code)?)))
+        })
     }
 
     /// A state's tables, newest first.

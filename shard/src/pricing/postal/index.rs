@@ -28,6 +28,8 @@ pub(crate) struct StateIndex {
     pub(super) country: Residence,
     pub(super) state: String,
     pub(super) fallback: [PostalTax; 1],
+    /// Some area pays other taxes than the state's rate alone.
+    pub(super) has_local_rates: bool,
     /// Sorted and disjoint.
     ranges: Vec<CodeRange>,
     /// The last code of each block of ranges. It is small enough to stay in the processor's cache during a close.
@@ -63,7 +65,7 @@ impl StateIndex {
         }
 
         let jurisdiction: Arc<str> = format!("{country}-{state}").into();
-        let (mut ranges, mut areas) = (Vec::new(), Vec::with_capacity(lines.len()));
+        let (mut ranges, mut areas) = (Vec::new(), Vec::<Box<[PostalTax]>>::with_capacity(lines.len()));
         for (area, line) in lines.iter().enumerate() {
             let line = AreaLine::read(line).map_err(|why| (Some(area), why))?;
             let keys = line.ranges.iter().filter_map(|[first, last]| key_of(first).zip(key_of(last)));
@@ -77,7 +79,15 @@ impl StateIndex {
         }
         let fallback = [PostalTax::new(FALLBACK_NAME, &jurisdiction, share)];
         let block_ends = ranges.chunks(BLOCK).map(|block| block[block.len() - 1].last).collect();
-        Ok(StateIndex { country: Residence::new(Some(country), false), state, fallback, ranges, block_ends, areas })
+        let has_local_rates = areas.iter().any(|taxes| taxes.len() > 1 || taxes.iter().any(|tax| tax.share != share));
+        let country = Residence::new(Some(country), false);
+        Ok(StateIndex { country, state, fallback, has_local_rates, ranges, block_ends, areas })
+    }
+
+    /// Whether it lists any code between two keys.
+    pub(super) fn has_code_within(&self, [first, last]: [u64; 2]) -> bool {
+        let next = self.ranges.get(self.ranges.partition_point(|range| range.last < first));
+        next.is_some_and(|range| range.first <= last)
     }
 
     /// The taxes of a code by its key. They are empty if this version removes the code.

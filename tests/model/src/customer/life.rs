@@ -216,7 +216,8 @@ impl Customer {
         let drawn = fees::subscriptions(rng, &self.catalogue, &known.hierarchy, effective);
         next["subscriptions"] = fees::further(drawn, before.as_ref(), effective, self.documents);
         fees::end_some(rng, &mut next, effective);
-        if multiplies_too_much(&next) {
+        let is_billed = self.test.issued.contains_key(&(ROOT.to_owned(), effective));
+        if multiplies_too_much(&next) || is_billed && before.is_some_and(|before| reuses_id_of_fee(&before, &next)) {
             return;
         }
         self.documents += 1;
@@ -356,6 +357,16 @@ fn another(rng: &mut SmallRng, hierarchy: &Value, effective: Cycle, catalogue: &
         next["clauses"].as_array_mut().expect("a list").extend(clauses);
     }
     next
+}
+
+/// A version is rejected if it gives a prepayment the id of a fee that its cycle has billed.
+fn reuses_id_of_fee(before: &Value, next: &Value) -> bool {
+    let is_fee =
+        |clause: &&Value| ["fee", "percent_fee", "custom_line"].iter().any(|name| clause["mechanism"] == *name);
+    let has_prepayment = |id: &Value| {
+        list(next, "clauses").iter().any(|clause| clause["id"] == *id && clause["mechanism"] == "prepayment")
+    };
+    list(before, "clauses").iter().filter(is_fee).any(|fee| has_prepayment(&fee["id"]))
 }
 
 /// Whether overage, percent fees and taxes together may pass the limit of 15 times what was used.

@@ -260,7 +260,7 @@ impl Case {
         if let Some((amended, running)) = &self.amended {
             let (amended, running) = (document::<HierarchyDocument>(amended)?, cycle_name(*running));
             let (open, running) = (tree.cycles.first, running.parse().expect("a cycle"));
-            let next = hierarchy.amend(&amended, &CountedUsage { open, running, free_from: &|_| None });
+            let next = hierarchy.amend(&amended, &CountedUsage { open, running, invoiced: None, free_from: &|_| None });
             hierarchy = next.map_err(|refusal| format!("{refusal:?}"))?;
         }
         let contract = match &self.contract {
@@ -314,6 +314,8 @@ impl Case {
             until: Timestamp::END,
             without_history: false,
             own_shortfalls: true,
+            keeps_draws: false,
+            overdrafts: Default::default(),
             settled,
             drawn: BTreeMap::new(),
             credited: Default::default(),

@@ -16,7 +16,7 @@ use super::homes::Homes;
 use super::ids::{Ids, Owner};
 use super::measure;
 use super::record::{Record, Row};
-use super::series::{Counter, Member, Series, is_summed, list, selects, text, without_attributes};
+use super::series::{Counter, Member, Series, in_force, is_summed, list, selects, text, without_attributes};
 use super::spread::{bucket_of, is_spread, parts};
 
 /// What one record is told.
@@ -357,6 +357,9 @@ impl Root {
         let catalogue = Root::governing(&self.catalogues, cycle).expect("a cycle that counts has a catalogue");
         let name = cycle_name(cycle);
         let contract = Root::governing(&self.contracts, cycle);
+        let taxes =
+            contract.filter(|contract| !in_force(contract, &name)).map(|ended| taxes_after(ended, &name, self.first));
+        let contract = taxes.as_ref().or(contract);
         let (counters, records) = (self.counters(cycle, false), self.records(cycle, false));
         let (root, payers) = (text(&self.hierarchy["customer"], ""), self.payers());
         let (first, later, drawn) = (self.first, &self.used_later(cycle), &mut self.used(cycle..=cycle));
@@ -581,4 +584,13 @@ fn count_spread(
         root.accepted += usize::from(index == 0);
     }
     Ok(late)
+}
+
+/// The terms of a cycle after a contract's end: its taxes, and the stages that apply them. Years count from the
+/// customer's `first` cycle again.
+fn taxes_after(ended: &Value, cycle: &str, first: Cycle) -> Value {
+    let is_due = |clause: &&Value| clause["mechanism"] == "tax" && in_force(clause, cycle);
+    let taxes = Vec::from_iter(list(ended, "clauses").iter().filter(is_due));
+    let stages = if taxes.is_empty() { &Value::Null } else { &ended["stages"] };
+    json!({ "customer": ended["customer"], "effective": cycle_name(first), "clauses": taxes, "stages": stages })
 }

@@ -278,7 +278,9 @@ fn payment_means<'i>(invoice: &'i Invoice, rules: ProfileRules<'_>) -> Option<Pa
         // With "bank card", BR-DE-24 requires digits of the card, which only the provider has. 68 is an online service.
         SettlementMethod::Card => Some(means(if rules.is_german() { "68" } else { "48" })),
         // BR-DE-1 requires the group on every document. 1 is "not defined".
-        SettlementMethod::NothingDue => rules.is_german().then(|| means("1")),
+        SettlementMethod::NothingDue | SettlementMethod::Paid | SettlementMethod::Credited => {
+            rules.is_german().then(|| means("1"))
+        }
     }
 }
 

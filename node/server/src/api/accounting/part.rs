@@ -96,8 +96,10 @@ async fn read_by_itself(
     let Some(((customer, ..), id)) = bill_of(entry).zip(entry.bill_id()).filter(|_| builder.needs_bill(entry)) else {
         return Ok(());
     };
-    let mut invoice = reader.one(customer, &id).await.map_err(ApiError::of_client)?;
-    if builder.has_postings() {
+    let mut invoice = reader.with_amended(customer, &id).await.map_err(ApiError::of_client)?;
+    if !builder.has_postings() {
+        reader.find_earlier_rates(&mut invoice).await.map_err(ApiError::of_client)?;
+    } else {
         reader.find_fee_shares(&mut invoice).await.map_err(ApiError::of_client)?;
         remainders.complete(reader, &mut invoice).await.map_err(ApiError::of_client)?;
     }
@@ -105,9 +107,10 @@ async fn read_by_itself(
 }
 
 fn with_names(scan: &SlotScan, mut reply: BooksPartReply) -> BooksPartReply {
-    let of_items = reply.open_items.iter_mut().map(|row| (&row.customer, &mut row.name));
-    for (customer, name) in of_items.chain(reply.invoices.iter_mut().map(|row| (&row.customer, &mut row.name))) {
-        *name = customer.parse().ok().and_then(|root| scan.view().listed_profile(&root).ok()).unwrap_or_default().name;
+    let of_items = reply.open_items.iter_mut().map(|row| (&row.customer, &row.payer, &mut row.name));
+    let of_invoices = reply.invoices.iter_mut().map(|row| (&row.customer, &row.payer, &mut row.name));
+    for (customer, payer, name) in of_items.chain(of_invoices) {
+        *name = customer.parse().map(|root| scan.view().listed_name(&root, payer)).unwrap_or_default();
     }
     reply
 }

@@ -36,10 +36,7 @@ pub async fn compute(context: &Arc<Context>, request: &AccountStatementRequest) 
     };
     entries.retain(|entry| entry.payer() == payer.as_str());
     if entries.iter().all(|entry| entry.receivable().is_none()) {
-        let detail = format!(
-            "payer '{payer}' has nothing in the receivables ledger; bills are entered there if the catalogue has a \
-             collection policy under `terms`"
-        );
+        let detail = format!("payer '{payer}' has no bill or payment in the receivables ledger");
         return Err(Refusal::new(Reason::NotFound, detail).into());
     }
     add_invoice_numbers(context, &view, entries.iter_mut()).await?;

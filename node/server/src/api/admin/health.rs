@@ -303,8 +303,7 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
         }
         for (root, cycle, why) in unbillable {
             let text = format!("the bills of customer '{root}' for {cycle} cannot be computed: {why}");
-            findings
-                .add_text(Severity::Warning, format!("{text}; apply corrected documents, then close the cycle again"));
+            findings.add_text(Severity::Warning, format!("{text}; correct that, then close the cycle again"));
         }
         if let Some(difference) = difference {
             findings.add_text(Severity::Unprotected, difference);

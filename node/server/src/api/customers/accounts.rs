@@ -23,8 +23,9 @@ use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::invoicing::fold_source::ExpectedPostings;
 use reckoner_shard::machine::query::View;
-use reckoner_shard::machine::state::{CatalogueVersion, ContractVersion};
+use reckoner_shard::machine::state::{Blobs, CatalogueVersion, ContractVersion};
 use reckoner_shard::placement::slot_of;
+use reckoner_shard::pricing::shared_terms::SharedTerms;
 
 use crate::api::metering::counters;
 use crate::api::wire;
@@ -211,7 +212,9 @@ impl AccountReader<'_> {
                 (catalogue, read.view.contracts(&root)?.to_vec())
             }
         };
-        let basis = cycle.map(|own| basis_of(&read.view, &root, (own, request.as_billed), contracts.first()));
+        let compiled = cycle.and(catalogue.as_ref()).and_then(|version| self.0.catalogues.catalogue(&version.hash));
+        let terms = (contracts.first(), compiled.as_ref().map_or(&[][..], |catalogue| &catalogue.shared));
+        let basis = cycle.map(|own| basis_of(&read.view, &root, (own, request.as_billed), terms));
         let contract_out = |contract: &ContractVersion| ContractText {
             version: Some(Version {
                 name: root.to_string(),
@@ -343,10 +346,10 @@ fn billed_by(
     Ok(catalogue.map(|catalogue| (catalogue, contract)))
 }
 
-/// The inputs of an open cycle's latest bills.
+/// The inputs of a cycle's latest bills, if those are interim ones. Its close may have had nothing to add.
 fn interim_inputs(cycles: &Cycles, cycle: CycleId) -> Option<&Inputs> {
-    let runs = cycles.bills_of(cycle).filter_map(|(run, _)| run).filter(|run| run.interim && run.cause.rates_cycle());
-    runs.last().map(|run| &run.inputs).filter(|_| cycles.find(cycle).is_none())
+    let runs = cycles.bills_of(cycle).map(|(run, _)| run).filter(|run| run.is_none_or(|run| run.cause.rates_cycle()));
+    runs.last()?.filter(|run| run.interim).map(|run| &run.inputs)
 }
 
 /// The JSON of the facts that select a cycle's shared terms.
@@ -354,16 +357,14 @@ fn basis_of(
     view: &View,
     root: &AccountId,
     (cycle, as_billed): (CycleId, bool),
-    contract: Option<&ContractVersion>,
+    (contract, shared): (Option<&ContractVersion>, &[SharedTerms]),
 ) -> Result<Vec<u8>, ApiError> {
     let row = view.root(root)?.row();
     let cut = row.cycles.find(cycle).map(|cut| &*cut.inputs);
-    let fixed = cut.or(interim_inputs(&row.cycles, cycle).filter(|_| as_billed));
+    let fixed = interim_inputs(&row.cycles, cycle).filter(|_| as_billed).or(cut);
     let own = contract.and_then(|own| ContractDocument::from_json(&own.document).ok());
-    let current = || row.residence_and_location(cycle, Rules::of(view.machine));
-    let (residence, location) = fixed.map_or_else(current, |inputs| (inputs.residence, &inputs.location));
-    let mut basis = row.terms_basis(own.as_ref(), residence);
-    basis.location = location.clone();
+    let current = || row.address_in(cycle, Rules::of(view.machine), shared);
+    let basis = row.terms_basis(own.as_ref(), &fixed.map_or_else(current, Inputs::address));
     Ok(serde_json::to_vec(&basis).expect("a basis is always JSON"))
 }
 

@@ -165,7 +165,15 @@ async fn end(
 
     let mut bills = Vec::new();
     for cycle in (open.min(last).ordinal()..=last.ordinal()).filter_map(CycleId::from_ordinal) {
-        if close::one(context, root, cycle, deadline).await?.state != "issued" {
+        let closed = close::one(context, root, cycle, deadline).await.map_err(|error| match error {
+            ApiError::Refused(refusal) if refusal.reason == Reason::Unbillable => {
+                let detail =
+                    format!("the customer ends on {}, but its final bill waits: {}", day.date(), refusal.detail);
+                Refusal::new(refusal.reason, detail).into()
+            }
+            other => other,
+        });
+        if closed?.state != "issued" {
             return Ok(reply("closing", bills));
         }
         for bill in issued::of_cycle(context, &*view_of(context, root).await?, root, cycle).await? {

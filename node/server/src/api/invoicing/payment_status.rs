@@ -9,7 +9,6 @@ use reckoner_shard::base::money::Money;
 use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::ledger::{ItemKey, MEMORY_DAYS};
-use reckoner_shard::books::payer::Payer;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::receivables::books_query::PayerBooks;
 use reckoner_shard::placement::slot_of;
@@ -79,14 +78,16 @@ impl<'a> PaymentStatuses<'a> {
             );
         }
 
+        let number = bill.envelope.number;
+        let settled = if payer.extension.credited_bills.contains(&number) { "credited" } else { "paid" };
         let Some(item) = payer.ledger.get(&key) else {
             // The ledger forgets only bills that are settled.
             let is_forgotten =
-                Day::of(bill.envelope.issued_at).plus(MEMORY_DAYS) <= *today && *payer != Payer::default();
-            return Some((None, if is_forgotten { "paid" } else { "untracked" }.to_owned(), String::new()));
+                Day::of(bill.envelope.issued_at).plus(MEMORY_DAYS) <= *today && !payer.predates_ledger(number);
+            return Some((None, if is_forgotten { settled } else { "untracked" }.to_owned(), String::new()));
         };
         let status = match payer.item_states(*today)(item) {
-            "settled" => "paid",
+            "settled" => settled,
             "contested" => "disputed",
             "under_way" => "pending",
             other => other,

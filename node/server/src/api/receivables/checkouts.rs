@@ -3,11 +3,16 @@
 use std::sync::Arc;
 
 use reckoner_sdk::proto::{Checkout, CompleteCheckoutRequest, CreateCheckoutRequest};
-use reckoner_shard::base::id::{Currency, Slot};
+use reckoner_shard::base::id::{AccountId, Currency};
+use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{HOUR, SECOND};
+use reckoner_shard::base::rules::{Feature, supports};
+use reckoner_shard::base::time::{HOUR, SECOND, Timestamp};
+use reckoner_shard::books::action::PayerAction;
+use reckoner_shard::books::cash::checkout::NewCheckout;
 use reckoner_shard::books::cash::instrument::Means;
-use reckoner_shard::books::ledger::{Item, PaymentId, total};
+use reckoner_shard::books::ledger::{ItemKey, PaymentId, total};
+use reckoner_shard::books::payer::OpenCheckout;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::receivables::books_query::PayerBooks;
 use reckoner_shard::placement::slot_of;
@@ -18,10 +23,11 @@ use crate::base::error::ApiError;
 use crate::drive::receivables::provider_book;
 use crate::gate::caller;
 use crate::outside::provider::{CheckoutRequest, Direction, HostedPages, Order};
+use crate::routing::books;
 use crate::routing::context::Context;
 use crate::routing::invoice_numbers::{BillMention, InvoiceNumbers};
 
-/// A short life makes it unlikely that the bills are paid another way meanwhile.
+/// Automatic collection waits while a page is open, so its life is short.
 const LIFETIME: i64 = HOUR;
 
 const URL_BYTES_MAX: usize = 2_000;
@@ -39,22 +45,28 @@ pub async fn create(context: &Arc<Context>, request: CreateCheckoutRequest) -> R
         return Err(Refusal::new(Reason::InUse, detail).into());
     }
 
-    let (view, now, slot) =
-        (wire::read_of(context, &root, None).await?.1.view, caller::now(context), slot_of(root.as_str()));
-    let books = view.payers(&root, Some(&payer), (context.catalogues.as_ref(), now))?.remove(0);
-    if books.catalogue.terms.is_empty() {
-        return Err(ApiError::invalid("the customer's catalogue has no collection policy; add one under `terms`"));
-    }
-    let home = (slot, view.slot(slot).and_then(|data| data.roots.number_of(&root)).unwrap_or_default());
-    let payment = match request.purpose.as_str() {
-        "" | "save" => None,
-        "pay" => {
-            let order = order_of(&books, home, optional("currency", &request.currency)?)?;
-            let description = description_of(context, &view, &order).await?;
-            Some((order, description))
-        }
+    let pays = match request.purpose.as_str() {
+        "" | "save" => false,
+        "pay" => true,
         _ => return Err(ApiError::invalid("`purpose` must be `save` or `pay`")),
     };
+
+    // A page that only saves a card charges nothing, so it does not have to wait for an earlier one.
+    let names = (root.clone(), payer.clone());
+    match end(context, &names).await {
+        Err(ApiError::Refused(refusal)) if refusal.reason == Reason::InUse && !pays => (),
+        ended => ended?,
+    }
+    let ((view, books), now, slot) = (read_books(context, &names).await?, caller::now(context), slot_of(root.as_str()));
+    let home = (slot, view.slot(slot).and_then(|data| data.roots.number_of(&root)).unwrap_or_default());
+    let (id, expires_at) = (PaymentId::new(home, rand::random(), &payer, 0), Timestamp(now.0 + LIFETIME));
+    let charge = if pays { Some(charge_of(&books, optional("currency", &request.currency)?)?) } else { None };
+    let mut payment = None;
+    if let Some(charge) = &charge {
+        let order = order_of(&books, id, charge);
+        let description = description_of(context, &view, &order).await?;
+        payment = Some((order, description));
+    }
 
     let profile = if payer == root { view.profile(&root)? } else { Default::default() };
     let token = |means: &Means| if let Means::Card { token } = means { Some(token.to_string()) } else { None };
@@ -66,11 +78,50 @@ pub async fn create(context: &Arc<Context>, request: CreateCheckoutRequest) -> R
         currency: payment.as_ref().map_or(books.catalogue.currency.to_string(), |(order, _)| order.currency.clone()),
         tokens: books.payer.instruments.iter().filter_map(|own| token(&own.means)).collect(),
         return_url: url,
-        expires_at: (now.0 + LIFETIME) / SECOND,
+        expires_at: expires_at.0 / SECOND,
         payment,
     };
-    let (id, url) = pages.create_checkout(&request).await.map_err(provider_failed)?;
-    Ok(Checkout { id, url, state: "open".to_owned() })
+    let (page_id, url) = pages.create_checkout(&request).await.map_err(provider_failed)?;
+
+    // Of several requests at once, only the one that the ledger records learns its page's address.
+    if let Some((items, amount)) = charge.filter(|_| supports(view.machine, Feature::SingleCheckout)) {
+        let page = OpenCheckout { id: page_id.as_str().into(), payment: id, expires_at };
+        let action = PayerAction::Checkout { closed: None, new: Some(NewCheckout { page, items, amount }) };
+        books::change(context, books::of_payer(&root, &payer, action)).await?;
+    }
+    Ok(Checkout { id: page_id, url, state: "open".to_owned() })
+}
+
+/// Closes the page on which a payer can pay, if there is one, and records a payment that was made there.
+pub async fn end(context: &Arc<Context>, names @ (root, payer): &(AccountId, AccountId)) -> Result<(), ApiError> {
+    let Ok(pages) = hosted_pages(context) else { return Ok(()) };
+    let Some(page) = read_books(context, names).await?.1.payer.extension.checkout else { return Ok(()) };
+    let is_open = caller::now(context) < page.expires_at;
+    let expired = if is_open { pages.expire_checkout(&page.id).await } else { Ok(()) };
+    let results = pages.read_checkout(&page.id).await.map_err(provider_failed)?;
+    if let Err(why) = expired
+        && results.entries.is_empty()
+    {
+        let detail = format!(
+            "payer '{payer}' has a payment page that cannot be closed: {why}; pay on that page, or try again after {}",
+            Timestamp(page.expires_at.0 / SECOND * SECOND)
+        );
+        return Err(Refusal::new(Reason::InUse, detail).into());
+    }
+    if let Some(problem) = provider_book::record(context, results).await?.1.pop() {
+        return Err(ApiError::invalid(problem));
+    }
+    let action = PayerAction::Checkout { closed: Some(page.id), new: None };
+    books::change(context, books::of_payer(root, payer, action)).await.map(drop)
+}
+
+async fn read_books(
+    context: &Arc<Context>,
+    (root, payer): &(AccountId, AccountId),
+) -> Result<(Arc<View>, PayerBooks), ApiError> {
+    let view = wire::read_of(context, root, None).await?.1.view;
+    let books = view.payers(root, Some(payer), (context.catalogues.as_ref(), caller::now(context)))?.remove(0);
+    Ok((view, books))
 }
 
 pub async fn complete(context: &Arc<Context>, request: CompleteCheckoutRequest) -> Result<Checkout, ApiError> {
@@ -107,37 +158,41 @@ async fn description_of(context: &Context, view: &View, order: &Order) -> Result
     Ok(format!("{:.240}", Vec::from_iter(covers.iter().map(|name| numbers.printed(customer, name))).join(", ")))
 }
 
-/// One payment for the open bills that are not disputed and have no payment in progress.
-fn order_of(books: &PayerBooks, home: (Slot, u32), currency: Option<Currency>) -> Result<Order, ApiError> {
-    let (payer, name) = (books.payer.clone().without_write_offs(), &books.name);
-    let under_way = payer.under_way();
-    let is_payable = |item: &&Item| item.is_open() && !item.is_contested && !under_way.contains(&item.key);
-    let mut items: Vec<&Item> = payer.ledger.items().iter().filter(is_payable).collect();
+/// The items that a page charges, oldest due date first, and their sum.
+type Charge = (Vec<ItemKey>, (Money, Currency));
+
+fn charge_of(books: &PayerBooks, currency: Option<Currency>) -> Result<Charge, ApiError> {
+    let mut items = books.payer.payable_items();
     items.sort_by_key(|item| item.due);
     let currency = currency.or(items.first().map(|item| item.currency));
     items.retain(|item| Some(item.currency) == currency);
     let Some(currency) = currency.filter(|_| !items.is_empty()) else {
         return Err(ApiError::invalid(format!(
-            "payer '{name}' has nothing to pay: its bills are paid, disputed or being collected"
+            "payer '{}' has nothing to pay: its bills are paid, disputed or being collected",
+            books.name
         )));
     };
+    let amount = total(items.iter().map(|item| item.unpaid()));
+    Ok((items.into_iter().map(|item| item.key.clone()).collect(), (amount, currency)))
+}
 
-    let covers: Vec<String> = items.iter().map(|item| item.key.name(name)).collect();
-    Ok(Order {
-        id: PaymentId::new(home, rand::random(), name, 0).to_string(),
+fn order_of(books: &PayerBooks, id: PaymentId, (items, (amount, currency)): &Charge) -> Order {
+    let name = &books.name;
+    Order {
+        id: id.to_string(),
         customer: books.customer.to_string(),
         payer: name.to_string(),
         direction: Direction::In,
-        amount: total(items.iter().map(|item| item.rest)).digits(currency),
+        amount: amount.digits(*currency),
         currency: currency.to_string(),
         instrument: "checkout".to_owned(),
         token: String::new(),
         of: None,
-        covers,
+        covers: items.iter().map(|item| item.name(name)).collect(),
         reference: None,
         deadline: 0,
         provider_id: None,
         source_provider_id: None,
         is_hosted: true,
-    })
+    }
 }

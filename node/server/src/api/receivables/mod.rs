@@ -1,6 +1,7 @@
 //! Calls for payments, bank files, events and the exception queue.
 
 mod bank_files;
+mod bank_refunds;
 pub(super) mod books_wire;
 mod checkouts;
 mod cited_numbers;

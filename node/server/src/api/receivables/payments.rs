@@ -19,6 +19,7 @@ use tonic::{Request, Response, Status};
 
 use super::bank_files;
 use super::books_wire::{needed, number_payer, optional, own_books_out, payer_in, payer_out};
+use super::checkouts;
 use super::cited_numbers::with_bill_ids;
 use super::reconcile;
 use super::settlement;
@@ -120,8 +121,8 @@ impl Payments for PaymentsService {
         let request = request.into_inner();
         let (root, payer) = payer_in(&request.customer, &request.payer)?;
         let (_, read) = wire::read_of(&self.0, &root, None).await?;
-        let books = self.books(&read.view, &root, Some(&payer)).await?.pop();
-        Ok(Response::new(settlement::reply(&self.0, books.as_ref(), &request)))
+        let books = self.books(&read.view, &root, Some(&payer)).await?.remove(0);
+        Ok(Response::new(settlement::reply(&self.0, (&read.view, &books), &request).await?))
     }
 
     async fn set_payer(&self, request: Request<SetPayerRequest>) -> Reply<PayerReply> {
@@ -178,6 +179,7 @@ impl Payments for PaymentsService {
             false => reference_in(&own.reference)?,
         };
         let action = PayerAction::Pay { reference, items: self.items(&own.customer, own.items).await? };
+        checkouts::end(&self.0, &payer_in(&own.customer, &own.payer)?).await?;
         self.change(&caller, (&own.customer, &own.payer), action).await
     }
 

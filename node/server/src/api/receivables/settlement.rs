@@ -1,15 +1,62 @@
 //! Tells how a bill is paid, so that its invoice can state it.
 
+use std::sync::Arc;
+
 use reckoner_sdk::proto::{SettlementReply, SettlementRequest};
-use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::base::time::{SECOND, Timestamp};
 use reckoner_shard::books::cash::settlement::{Settlement, SettlementMethod};
 use reckoner_shard::books::ledger::ItemKey;
+use reckoner_shard::books::notify::event::Event;
+use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::receivables::books_query::PayerBooks;
+use reckoner_shard::placement::slot_of;
 
+use crate::base::error::ApiError;
+use crate::peers::feed::{self, EventFilter};
 use crate::routing::context::Context;
 
-pub fn reply(context: &Context, books: Option<&PayerBooks>, request: &SettlementRequest) -> SettlementReply {
-    let Settlement { prepaid, method } = books.and_then(|books| settlement_of(books, request)).unwrap_or_default();
+pub async fn reply(
+    context: &Arc<Context>,
+    (view, books): (&View, &PayerBooks),
+    request: &SettlementRequest,
+) -> Result<SettlementReply, ApiError> {
+    let (payer, issued_at) = (&books.payer, Timestamp(request.issued_at_ns));
+    let settlement = match ItemKey::owed(&request.bill, &books.name) {
+        key @ ItemKey::Bill(number) if payer.ledger.get(&key).is_some() => {
+            Some(payer.settlement(number, issued_at, payer.terms_of(&books.catalogue.terms), books.today))
+        }
+        ItemKey::Bill(number) if !payer.predates_ledger(number) => {
+            payer.past_settlement(number, &events_since(context, (view, books), issued_at).await?)
+        }
+        _ => None,
+    };
+    Ok(settlement_out(context, settlement.unwrap_or_default()))
+}
+
+/// The payer's events about bills, payments and payment methods, from the entry that issued a bill on.
+async fn events_since(
+    context: &Arc<Context>,
+    (view, books): (&View, &PayerBooks),
+    issued_at: Timestamp,
+) -> Result<Vec<Event>, ApiError> {
+    let Some(data) = view.slot(slot_of(books.customer.as_str())) else { return Ok(Vec::new()) };
+    let (types, mut after, mut events) = (["bill.*", "payment.*", "instrument.*"].map(str::to_owned), 0, Vec::new());
+
+    // The bills of one entry are dated some nanoseconds apart.
+    let since = Timestamp(issued_at.0.saturating_sub(SECOND));
+    while after < data.books.feed.last {
+        let filter = EventFilter { since, types: &types, customer: books.customer.as_str() };
+        let run =
+            feed::read(context, (data.slot, &data.books.feed), after, filter).await.map_err(ApiError::unavailable)?;
+        events.extend(
+            run.events.into_iter().map(|(_, event)| event).filter(|event| event.payer.as_ref() == Some(&books.name)),
+        );
+        after = run.read_to;
+    }
+    Ok(events)
+}
+
+fn settlement_out(context: &Context, Settlement { prepaid, method }: Settlement) -> SettlementReply {
     let reply = |method: &str| SettlementReply {
         prepaid: prepaid.to_string(),
         method: method.to_owned(),
@@ -19,6 +66,8 @@ pub fn reply(context: &Context, books: Option<&PayerBooks>, request: &Settlement
         SettlementMethod::Transfer => reply("transfer"),
         SettlementMethod::Card => reply("card"),
         SettlementMethod::NothingDue => reply("none"),
+        SettlementMethod::Paid => SettlementReply { settled_by: "payment".to_owned(), ..reply("none") },
+        SettlementMethod::Credited => SettlementReply { settled_by: "credit".to_owned(), ..reply("none") },
         SettlementMethod::Debit(debit) => SettlementReply {
             amount: debit.amount.to_string(),
             day: debit.day.to_string(),
@@ -28,12 +77,6 @@ pub fn reply(context: &Context, books: Option<&PayerBooks>, request: &Settlement
             ..reply("debit")
         },
     }
-}
-
-fn settlement_of(books: &PayerBooks, request: &SettlementRequest) -> Option<Settlement> {
-    let ItemKey::Bill(number) = ItemKey::owed(&request.bill, &books.name) else { return None };
-    let terms = books.payer.terms_of(&books.catalogue.terms);
-    Some(books.payer.settlement(number, Timestamp(request.issued_at_ns), terms, books.today))
 }
 
 /// The identifier in the latest direct debit file, which the next file reuses.

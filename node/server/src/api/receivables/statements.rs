@@ -18,6 +18,7 @@ use reckoner_shard::machine::command::Done;
 use reckoner_shard::placement::slot_of;
 
 use super::bank_files;
+use super::bank_refunds;
 use super::books_wire::{needed, payer_in};
 use super::cited_numbers::CitedNumbers;
 use super::intake;
@@ -111,7 +112,7 @@ async fn decide(
         openings = remittance::by_number(context.client.all_openings().await.map_err(ApiError::of_client)?);
     }
 
-    let mut bookings = Vec::with_capacity(read.len());
+    let (mut bookings, mut refunds) = (Vec::with_capacity(read.len()), BTreeSet::new());
     for (own, entry) in read.iter().zip(entries) {
         let mut batch = None;
         for (file, day) in batches_cited(context, own) {
@@ -125,6 +126,15 @@ async fn decide(
             (Some(id), _) => to_payment(entry, id, own.return_code.is_some()),
             (None, Some(booking)) => booking,
             (None, None) if own.amount == 0 => without_payer(entry, Some(Placement::Other)),
+            (None, None) if own.amount < 0 && own.return_code.is_none() => {
+                // A supplier's invoice can have one of our numbers, so the refund must have been recorded.
+                let refund = match remittance::best_reading(own, cited) {
+                    Some((names, _)) => bank_refunds::recorded(context, &entry, &names, &refunds).await?,
+                    None => None,
+                };
+                refunds.extend(refund);
+                if let Some(id) = refund { to_payment(entry, id, false) } else { without_payer(entry, None) }
+            }
             (None, None) if !is_transfer(own) => without_payer(entry, None),
             (None, None) => match remittance::best_reading(own, cited) {
                 Some(bills) => to_payer(entry, bills),
@@ -184,11 +194,9 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
     let PlaceEntryRequest { customer, payer, items, other, provider, payments, file, undo, .. } = request;
     let named = [!customer.is_empty(), !payments.is_empty(), !file.is_empty(), provider, other, undo];
     let booking = match named.iter().position(|is_named| *is_named).filter(|at| !named[at + 1..].contains(&true)) {
-        Some(0) if entry.amount <= Money::ZERO => {
-            return Err(ApiError::invalid(
-                "this bank statement entry is money going out, so it cannot be matched to a customer; match the entry \
-                 to a payment, or mark the entry as `other`",
-            ));
+        Some(0) if entry.amount < Money::ZERO => {
+            let refund = bank_refunds::recorded_or_new(context, &entry, &payer_in(&customer, &payer)?).await?;
+            to_payment(entry, refund, false)
         }
         Some(0) => to_payer(entry, (payer_in(&customer, &payer)?, items)),
         Some(1) if payments.len() == 1 => to_payment(entry, needed("payment", &payments[0])?, true),
@@ -332,7 +340,7 @@ async fn to_payments(context: &Context, entry: BankEntry, ids: &[String]) -> Res
     for id in &ids {
         let request = ListPaymentsRequest { id: id.to_string(), ..Default::default() };
         let found = context.client.all_payments(request).await.map_err(ApiError::of_client)?.pop();
-        let found = found.filter(|own| own.route == Route::Bank.word() && own.currency == entry.currency.as_str());
+        let found = found.filter(|own| own.route != Route::Provider.word() && own.currency == entry.currency.as_str());
         let next = "record each part with 'payments receive --bank'";
         let other = || ApiError::invalid(format!("payment {id} is not a bank payment in {}; {next}", entry.currency));
         payments.push(found.ok_or_else(other)?);

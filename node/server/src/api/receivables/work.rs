@@ -8,6 +8,7 @@ use reckoner_sdk::proto::{
     ListOpeningsReply, ListPaymentsReply, ListPaymentsRequest, ListWorkReply, Opening, Payment, Role, Task,
 };
 use reckoner_shard::base::id::{AccountId, Slot};
+use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
 use reckoner_shard::books::bank::bank_entry::EntryStage;
 use reckoner_shard::books::cash::payment::{Direction, PaymentState};
@@ -231,6 +232,7 @@ async fn tasks_in(
             let Some(data) = view.slot(slot) else { continue };
             reply.tasks.extend(of_payers(&context, &view, data, now)?);
             reply.tasks.extend(data.unpriced_cycles().map(of_unpriced));
+            reply.tasks.extend(data.unbillable().map(of_unbillable));
             for (mark, task) in of_slot(state.commerce(), data, now) {
                 if mark.as_ref().is_none_or(|mark| !told.contains(mark)) {
                     told.extend(mark);
@@ -261,6 +263,11 @@ fn of_unpriced((customer, cycle, series): (&AccountId, CycleId, u32)) -> Task {
          a seller's service without an agreement, run 'bills void' with a contract that has the agreement"
     );
     Task { customer: customer.to_string(), ..task("unpriced", cycle.to_string(), detail) }
+}
+
+fn of_unbillable((customer, cycle, reason): (&AccountId, CycleId, &str)) -> Task {
+    let detail = format!("the cycle's bills are held, because {reason}. They are tried again after each change");
+    Task { customer: customer.to_string(), ..task("unbillable", cycle.to_string(), detail) }
 }
 
 fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
@@ -360,6 +367,7 @@ fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Op
                 "the matching of this bank statement entry was interrupted; import the statement again, or use 'bank \
                  place' to match the entry to {own}"
             ),
+            (None, _) if entry.amount < Money::ZERO => "use 'bank place', with --customer if it is a refund".to_owned(),
             (None, _) => "use 'bank place'".to_owned(),
         };
         let detail = format!("{amount} of {} ({}); {next}", entry.day, entry.text);

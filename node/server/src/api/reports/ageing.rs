@@ -105,7 +105,7 @@ fn debtor_out(
 ) -> Debtor {
     let books = scan.view().slot(slot).and_then(|data| data.books.payer(&(root, payer.clone())));
     Debtor {
-        name: scan.view().listed_profile(&customer).unwrap_or_default().name,
+        name: scan.view().listed_name(&customer, payer.as_str()),
         customer: customer.to_string(),
         payer: payer.to_string(),
         dunning_level: books.map_or(CLEAR.to_owned(), |own| own.unpack().step().to_owned()),

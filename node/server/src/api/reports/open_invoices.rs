@@ -109,7 +109,7 @@ pub async fn part(context: &Arc<Context>, request: OpenInvoicesPartRequest) -> R
         let invoices = rows.iter().map(|(position @ (_, customer, payer, key), (item, _, today))| OpenInvoice {
             customer: customer.to_string(),
             payer: payer.to_string(),
-            name: scan.view().listed_profile(customer).unwrap_or_default().name,
+            name: scan.view().listed_name(customer, payer.as_str()),
             number: key.name(payer),
             invoice_number: numbers.remove(position).unwrap_or_default(),
             kind: key.kind().to_owned(),

@@ -545,6 +545,7 @@ mod tests {
                 run: None,
                 archive: None,
                 unpriced: None,
+                taxed_at_zero: Vec::new(),
                 failure: None,
             };
             Arc::new(FoldOutcome { billed, digest: [0; 32], lacks_input: false })

@@ -68,6 +68,20 @@ impl HostedPages for Stripe {
     fn read_checkout<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<BookPage, String>> {
         Box::pin(self.session_results(id))
     }
+
+    fn expire_checkout<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async move {
+            let none = Form::default();
+            match self.api.post("checkout/sessions/{id}/expire", id, &none).await {
+                // Stripe also rejects the call for a session that has already expired.
+                Err(failure @ Failure::Rejection(_)) => {
+                    let session = self.api.get("checkout/sessions/{id}", id, &none).await?;
+                    if session["status"] == "expired" { Ok(()) } else { Err(failure.into()) }
+                }
+                session => Ok(session.map(drop)?),
+            }
+        })
+    }
 }
 
 fn owner_form(request: &CheckoutRequest, cluster: ClusterName) -> Form {

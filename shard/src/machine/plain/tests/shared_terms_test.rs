@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::test_node::*;
 use crate::base::refusal::Reason;
 use crate::base::residence::Residence;
+use crate::base::rules::Rules;
 use crate::contract::shared::check::check_catalogue;
 use crate::machine::command::Command;
 use crate::machine::tests::test_shard::*;
@@ -37,7 +38,7 @@ impl TestNode {
     fn move_to(&mut self, name: &str, country: &str, has_tax_id: bool) {
         let live = self.shard.state.slot_mut(slot(), 1).unwrap();
         let number = live.data.root_number(&account(name)).unwrap();
-        live.set_tax_address(number, Residence::new(Some(country), has_tax_id), Default::default());
+        live.set_tax_address(number, (Residence::new(Some(country), has_tax_id), Default::default()), Rules::NEWEST);
     }
 
     pub(super) fn owed(&mut self, names: &[String], month: &str) -> Vec<String> {

@@ -225,6 +225,7 @@ impl TestNode {
             run,
             archive,
             unpriced,
+            taxed_at_zero: Vec::new(),
             failure: None,
         }
     }

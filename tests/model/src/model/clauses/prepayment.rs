@@ -57,7 +57,11 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     let top_up = draft.topped_up(&balance_name, clause) - number(&clause["amount"], "0");
     let bought = bought + draft.used_later(&of_shortfalls).min(draft.used_later(&balance_name) - top_up).max(whole(0));
     let unused = &bought - draft.used_before(&balance_name) - draft.used_later(&balance_name).max(whole(0));
-    let left = (draft.left(&balance_name, bought.clone()) - of(draft.drawn, &of_shortfalls)).max(unused.clone());
+    let mut left = draft.left(&balance_name, bought.clone());
+    if may_return > whole(0) && draft.restored(&balance_name) == whole(0) {
+        left = left.max(&own + &may_return);
+    }
+    let left = (left - of(draft.drawn, &of_shortfalls)).max(unused.clone());
     let drawn = settle(draft, clause, true_ups::prepaid(draft, clause, false), left);
     let paid = settle(draft, clause, true_ups::prepaid(draft, clause, true), unused - &drawn);
     draft.post(&of_shortfalls, paid.clone());

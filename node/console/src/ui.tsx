@@ -75,7 +75,7 @@ const TONES: Record<string, Tone> = {
   ...{ issued: "good", done: "good", active: "good", healthy: "good", equal: "good", ok: "good" },
   ...{ grace: "warn", closing: "warn", running: "warn", degraded: "warn", draining: "warn", paused: "warn" },
   ...{ refused: "bad", lost: "bad", unavailable: "bad", different: "bad", split: "bad" },
-  ...{ received: "good", paid: "good", settled: "good", good: "good", on: "good" },
+  ...{ received: "good", paid: "good", credited: "good", settled: "good", good: "good", on: "good" },
   ...{ contested: "warn", disputed: "warn", unknown: "warn", weak: "warn", unplaced: "warn", off: "warn" },
   ...{ overdue: "bad", returned: "bad", unclear: "bad", dead: "bad" },
 };
@@ -88,7 +88,7 @@ const LABELS: Record<string, string> = {
   ...{ unplaced: "unmatched", set_aside: "undelivered", step: "dunning", terms: "collection policy" },
   ...{ dispute: "card dispute", untold: "inconclusive", one_off: "one-off invoice" },
   ...{ minimum: "below the minimum charge", anniversary: "monthly bill", purchase: "plan fee or top-up" },
-  ...{ void: "voiding credit note", reissue: "reissued bill", interim: "interim bill" },
+  ...{ unbillable: "held bill", void: "voiding credit note", reissue: "reissued bill", interim: "interim bill" },
 };
 export const labelOf = (value: string) => LABELS[value] ?? value.replaceAll("_", " ");
 

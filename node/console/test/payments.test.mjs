@@ -130,7 +130,7 @@ describe("payments in the console", { skip }, () => {
       await look(page, "feed");
 
       await go("customers/dune?tab=payments");
-      await page.getByText("To track them, add a collection policy to the catalogue").waitFor();
+      await page.getByText("To collect them, add a collection policy to the catalogue").waitFor();
     },
   );
 

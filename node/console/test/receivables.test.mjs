@@ -24,7 +24,7 @@ const hierarchy = (customer, catalogue) => ({
 });
 const DOCUMENTS = [
   catalogue("tracked", "EUR", [{ name: "standard", collect: false }]),
-  catalogue("untracked", "USD"),
+  catalogue("no-policy", "USD"),
   {
     kind: "Plan",
     name: "team",
@@ -34,7 +34,7 @@ const DOCUMENTS = [
   },
   hierarchy("acme", "tracked"),
   hierarchy("birch", "tracked"),
-  hierarchy("dune", "untracked"),
+  hierarchy("dune", "no-policy"),
   {
     kind: "Contract",
     customer: "birch",
@@ -171,7 +171,7 @@ describe("receivables in the console", { skip }, () => {
     );
     await go(`bills?cycle=${FIRST_MONTH}`);
     await page.getByRole("row", { name: new RegExp(`^birch .* paid due ${due}`) }).waitFor();
-    await page.getByRole("row", { name: /^dune .* not tracked/ }).waitFor();
+    await page.getByRole("row", { name: /^dune .* open due/ }).waitFor();
   });
 
   visit("a mandate takes the account holder's address", async (page, go) => {

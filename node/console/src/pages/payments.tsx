@@ -10,7 +10,6 @@ import {
   balanceFigures,
   coveredItems,
   DayAndState,
-  hasBooks,
   isOpen,
   isOwed,
   type Item,
@@ -49,12 +48,10 @@ export function Payments({ customer }: { customer: string }) {
 function PayerBooks({ payer }: { payer: Payer }) {
   const noTerms = !payer.terms && (
     <Notice tone="quiet">
-      Receivables are not tracked for {payer.payer}. To track them, add a collection policy to the catalogue, such as{" "}
-      <code>{"terms: [{name: standard}]"}</code>.
+      Bills of {payer.payer} are not collected automatically. To collect them, add a collection policy to the catalogue,
+      such as <code>{"terms: [{name: standard}]"}</code>.
     </Notice>
   );
-  if (!hasBooks(payer)) return <>{noTerms}</>;
-
   const nextStep = payer.next_step && (
     <>
       {payer.next_step} on <Day of={payer.next_step_on} />

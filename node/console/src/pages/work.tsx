@@ -126,7 +126,7 @@ function Remedy({ task }: { task: Task }) {
 }
 
 const OWNERS: Record<string, string> = {
-  customer: "a transfer from a customer",
+  customer: "a transfer from or to a customer",
   payment: "an existing payment or its return",
   provider: "a payout from the payment provider",
   other: "another item, such as rent or interest",
@@ -138,7 +138,7 @@ function PlaceEntry({ task }: { task: Task }) {
   const review = ({ customer, payer, item, payment }: Values) => (
     <>
       <strong>{entry}</strong> will be recorded as{" "}
-      {customer ? `a transfer from ${payer || customer}` : payment ? `payment ${payment} or its return` : OWNERS[owner]}
+      {customer ? `a transfer of ${payer || customer}` : payment ? `payment ${payment} or its return` : OWNERS[owner]}
       {item && ` and applied to ${item} first`}. You cannot undo this in the console.
     </>
   );

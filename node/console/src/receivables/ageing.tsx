@@ -23,10 +23,7 @@ export function Ageing({ query }: { query: Query }) {
           currencies.map((ageing) => <CurrencyReport key={ageing.currency} ageing={ageing} top={top} />)
         ) : (
           <Card>
-            <p class="quiet empty">
-              No open invoices. Invoices are tracked only if their catalogue has a collection policy, such as{" "}
-              <code>{"terms: [{name: standard}]"}</code>.
-            </p>
+            <p class="quiet empty">No open invoices.</p>
           </Card>
         )
       }

@@ -12,7 +12,7 @@ const TABS = [
 export function Receivables({ query }: { query: Query }) {
   const tab = query.tab === "invoices" ? query.tab : "";
   return (
-    <Page title="Receivables" lead="Unpaid invoices of all payers that have a collection policy.">
+    <Page title="Receivables" lead="Unpaid invoices of all payers.">
       <nav class="tabs" aria-label="Receivables sections">
         {TABS.map(([name, text]) => (
           <a key={name} href={link(["receivables"], { tab: name })} aria-current={name === tab ? "page" : undefined}>

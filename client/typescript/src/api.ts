@@ -2527,7 +2527,7 @@ export interface Debtor {
   customer: string;
   /** The ID of the payer. */
   payer: string;
-  /** The name in the customer's profile. Empty if it has none. */
+  /** The payer's name, from the customer's profile or its `bill_to`. Empty if it has none. */
   name: string;
   /** The dunning level: `clear`, or a level from the collection policy. */
   dunning_level: string;
@@ -2576,7 +2576,7 @@ export interface OpenInvoice {
   customer: string;
   /** The ID of the payer. */
   payer: string;
-  /** The name in the customer's profile. Empty if it has none. */
+  /** The payer's name, from the customer's profile or its `bill_to`. Empty if it has none. */
   name: string;
   /** The bill number, or the name of another ledger item. */
   number: string;
@@ -3084,7 +3084,7 @@ export interface PastOpenItem {
   customer: string;
   /** The ID of the payer. */
   payer: string;
-  /** The name in the customer's profile. Empty if it has none. */
+  /** The payer's name, from the customer's profile or its `bill_to`. Empty if it has none. */
   name: string;
   /**
    * `invoice`, `opening` (migrated from another system), `other` (a cash refund that no credit covers), or
@@ -3141,7 +3141,7 @@ export interface InvoiceRegisterRow {
   customer: string;
   /** The ID of the payer. */
   payer: string;
-  /** The name in the customer's profile. Empty if it has none. */
+  /** The payer's name, from the customer's profile or its `bill_to`. Empty if it has none. */
   name: string;
   /** The billing cycle. */
   cycle: string;

@@ -81,7 +81,7 @@ fn expected_terms() -> Vec<(&'static str, Value)> {
         ("rates-0001", json!({ "type": "380", "bases": "13.47; 41.22", "tax": "8.77", "payable": "63.46" })),
         ("rates-0002", json!({ "type": "381", "bases": "13.47; 41.22", "tax": "8.77", "corrects": "rates-0001" })),
         ("late-0001", json!({ "cities": "Hamburg; Αθήνα", "postal_codes": "20457; 105 57", "states": "Αττική" })),
-        ("refunded-0001", json!({ "addresses": "", "peppol addresses": "DE123456789; EL123456789", "means": "30" })),
+        ("refunded-0001", json!({ "addresses": "", "peppol addresses": "DE123456789; EL123456789", "means": "" })),
         ("refunded-0002", json!({ "type": "381", "means": "", "peppol means": "", "xrechnung means": "1" })),
         // 14.97 / 1.07 = 13.99 and 45.80 / 1.19 = 38.49.
         ("gross-0001", json!({ "products": "E-books; Searches; Video", "bases": "13.99; 38.49", "tax": "8.29" })),

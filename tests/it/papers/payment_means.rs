@@ -67,9 +67,10 @@ async fn only_an_invoice_that_nothing_collects_asks_for_a_transfer() -> anyhow::
 
     // A payment as announced changes nothing, and a credit note asks for none.
     let before = printed(&shop, "manual", Format::Xml).await?;
-    shop.run("payments receive --customer manual --reference late --amount 118.88").await?;
+    shop.run("payments receive --customer manual --reference late --amount 118.88 --bank").await?;
     assert_eq!(printed(&shop, "manual", Format::XRechnung).await?, before);
     shop.run("bills refund --customer cash --bill cash-0001 --amount 11.90 --reason outage").await?;
+    shop.run("payments receive --customer loses --reference cash --amount 118.88").await?;
 
     let transfer = json!({ "means": "30", "iban": ACCOUNT, "mandate": "", "creditor": "", "payable": "118.88" });
     let debit = json!({
@@ -79,8 +80,8 @@ async fn only_an_invoice_that_nothing_collects_asks_for_a_transfer() -> anyhow::
     let expected = [
         ("debit-0001", debit.clone()),
         ("gains-0001", debit),
-        ("manual-0001", transfer.clone()),
-        ("loses-0001", transfer),
+        ("manual-0001", transfer),
+        ("loses-0001", json!({ "means": "", "prepaid": "118.88", "payable": "0.00" })),
         ("card-0001", json!({ "means": "48", "peppol means": "68", "xrechnung means": "68", "iban": "" })),
         ("cash-0001", json!({ "means": "", "peppol means": "1", "prepaid": "118.88", "payable": "0.00" })),
         ("cash-0002", json!({ "type": "381", "means": "", "iban": "", "payable": "11.90" })),

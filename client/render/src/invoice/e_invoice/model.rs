@@ -215,12 +215,12 @@ impl<'i> EInvoice<'i> {
 
     /// BT-113.
     pub fn prepaid(&self) -> Money {
-        Money(self.totals.settled.0 + self.invoice.amends.settlement.prepaid.0)
+        Money(self.totals.settled.0 + paid_amount(self.invoice).0)
     }
 
     /// BT-115.
     pub fn payable(&self) -> Money {
-        Money(self.totals.payable.0 - self.invoice.amends.settlement.prepaid.0)
+        Money(self.totals.payable.0 - paid_amount(self.invoice).0)
     }
 
     /// BT-119. BR-DE-14 requires a rate even outside the scope of VAT.
@@ -348,6 +348,12 @@ pub fn unit_of(line: &InvoiceLine) -> (&'static str, &str) {
         _ => return ("C62", unit),
     };
     (code, "")
+}
+
+/// A bill that was paid in another way than announced has no payment means, so it must ask for nothing.
+fn paid_amount(invoice: &Invoice) -> Money {
+    let is_paid = *invoice.payment_method() == SettlementMethod::Paid;
+    if is_paid { invoice.body.payable } else { invoice.amends.settlement.prepaid }
 }
 
 #[cfg(test)]

@@ -61,6 +61,7 @@ describe("receivables in the console", { skip }, () => {
   const ledger = (customer) => `/v1/customers/${customer}/payers/${customer}`;
 
   // acme owes 120 and 80 from another system. birch has bills of 100 + 20 and 100 + 50, and has paid 120 + 30.
+  // dune owes 7 USD.
   const { node, visit } = useNode(DOCUMENTS, async () => {
     for (const [name, amount, days] of [
       ["old-a", "120.00", 20],
@@ -132,9 +133,9 @@ describe("receivables in the console", { skip }, () => {
     const twoAtOnce = (route) => route.continue({ url: route.request().url().replace("page_size=50", "page_size=2") });
     await page.route("**/v1/receivables/invoices?*", twoAtOnce);
     await link(page, "Open invoices").click();
-    await page.getByText("2 of 3 invoices").waitFor();
+    await page.getByText("2 of 4 invoices").waitFor();
     await link(page, "Next page ›").click();
-    await page.getByText("1 of 3 invoices").waitFor();
+    await link(page, "dune-0001").waitFor();
     await checkLayout(page, "open-invoices");
     await link(page, "birch-0002").click();
     await page.getByText("EUR 120.00 unpaid").waitFor();

@@ -48,9 +48,10 @@ fn one_look_drops_a_payback_and_collects_what_its_money_leaves_open() {
 }
 
 #[test]
-fn a_bill_that_is_due_without_any_terms_is_work() {
+fn a_bill_that_is_due_without_any_terms_is_work_if_a_card_could_pay_it() {
     let mut own = TestPayer::on("2026-01-01");
     own.terms.clear();
+    own.act(&card("tok")).unwrap();
     own.bill("80", "2026-01-20");
     for (today, tasks) in [("2026-01-19", &[][..]), ("2026-01-20", &["terms"])] {
         own.go(today);

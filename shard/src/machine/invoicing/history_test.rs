@@ -33,7 +33,8 @@ fn a_month_leaves_one_hash_in_the_state_and_all_its_bills_stay_named() {
     let before = snapshot_bytes(&mut store);
     live(&mut store, 54);
     let grown = snapshot_bytes(&mut store) - before;
-    assert!(grown <= 54 * 48, "{grown} bytes for 54 months");
+    // Nobody pays the bills, so each also stays in the ledger.
+    assert!(grown <= 54 * (48 + 32), "{grown} bytes for 54 months");
 
     store.restart();
     let view = store.shard.state.view();

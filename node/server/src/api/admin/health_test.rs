@@ -92,8 +92,8 @@ fn a_node_tells_what_is_wrong_with_it() {
         |node| node.replicas[3].unbillable.push(("acme".into(), "2024-09".into(), "too many lines".into())),
         &[(
             Warning,
-            "the bills of customer 'acme' for 2024-09 cannot be computed: too many lines; apply corrected documents, \
-             then close the cycle again",
+            "the bills of customer 'acme' for 2024-09 cannot be computed: too many lines; correct that, then close \
+             the cycle again",
         )],
     );
 }

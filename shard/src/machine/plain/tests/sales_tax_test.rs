@@ -87,10 +87,9 @@ fn rows_and_documents_get_the_taxes_of_their_location() {
         ("US,CO,80202-1234,denver", "City 2; State (US-CO) 1.2; Transit 0.4"),
         ("US,Washington,98111-0001", seattle),
         ("US,WA,98110", fallback),
-        ("US,WA", fallback),
-        ("US,,98901", "County tax (US-WA YAKIMA) 0.6; State tax (US-WA) 2.6"),
+        ("US,WA,98901", "County tax (US-WA YAKIMA) 0.45; Exempt 0; State tax (US-WA) 1.95"),
         ("US,CO,80305-9999,Boulder", "State (US-CO) 1.2; Transit 0.4"),
-        ("US,CO", "State (US-CO) 1.2"),
+        ("US,CO,81001,Pueblo", "State (US-CO) 1.2"),
         ("US,NC,28037,Denver", "No tax 0"),
         ("AU,WA,98105", "VAT 8"),
         ("", "VAT 8"),
@@ -107,6 +106,15 @@ fn rows_and_documents_get_the_taxes_of_their_location() {
         node.read_month(cycle("2024-09"))
     });
     assert_eq!(rows, documents);
+}
+
+#[test]
+fn an_address_that_cannot_decide_the_rate_is_rejected() {
+    // Without its state, a customer in Yakima would lose Washington's exemption.
+    let (mut node, names) = shop(json!([september()]), &["FR"], &standard("", FEE), true);
+    for place in ["US", "US,WA", "US,,98901", "US,CO", "US,CO,80202", ",,75002,Paris"] {
+        assert_eq!(move_to(&mut node, &names[0], place), Err(Reason::InvalidValue), "{place}");
+    }
 }
 
 #[test]
@@ -152,7 +160,7 @@ fn included_taxes_share_the_price() {
 #[test]
 fn the_contract_supplies_a_whole_location_or_none() {
     let bill_to = r#","bill_to":[{"address":["1 Pike St"],"country":"US","state":"WA","postal_code":"98101"}]"#;
-    let places = ["", "US,CO", "US", "FR"];
+    let places = ["", "US,CO,81001,Pueblo", "US", "FR"];
     for is_row in [true, false] {
         let (mut node, names) = shop(json!([september()]), &places, &standard("", &format!("{FEE}{bill_to}")), is_row);
         node.close("2024-09");
@@ -189,10 +197,10 @@ fn a_monthly_update_holds_only_its_changes() {
         (version["effective"], version["postal_rates"]) = (month.into(), rates);
         version
     });
-    let places = ["US,WA,00006", "US,WA,00007", "US,WA,00008", "US,,00007"];
+    let places = ["US,WA,00006", "US,WA,00007", "US,WA,00008"];
     let (mut node, names) = shop(json!(versions), &places, &standard("", FEE), true);
     for (month, expected) in
-        [("2024-09", ["33"; 4]), ("2024-10", ["33", "31.95", "32.4", "30"]), ("2024-11", ["33", "31.95", "32.4", "30"])]
+        [("2024-09", ["33"; 3]), ("2024-10", ["33", "31.95", "32.4"]), ("2024-11", ["33", "31.95", "32.4"])]
     {
         node.close(month);
         assert_eq!(node.owed(&names, month), expected, "{month}");

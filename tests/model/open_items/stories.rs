@@ -329,3 +329,20 @@ fn a_prepayment_cannot_take_the_id_of_a_billed_fee() {
         assert!(is_accepted(&mut acme, "prepaid"));
     }
 }
+
+#[test]
+fn a_void_leaves_a_balance_that_has_become_free_since_its_bill() {
+    for is_credit in [false, true] {
+        let mut acme = customer(&[]);
+        if is_credit {
+            acme.grant(Benefit::Credit("100".parse().unwrap(), Default::default()), None);
+        } else {
+            acme.top_up("100");
+        }
+        let january = acme.machine.stamp;
+        check([acme.uses("api", 1_000).close(), acme.uses("api", 500).close()], ["0", "50"]);
+        let february = acme.documents.len();
+        acme.used(january, "api", -300);
+        check([acme.void(february, None), acme.balance()], ["0", "30"]);
+    }
+}

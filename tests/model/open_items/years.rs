@@ -302,6 +302,7 @@ fn the_rules_hold_with_a_tax_rate_of_zero() {
 #[test]
 fn the_rules_hold_in_rare_years() {
     for (seed, story) in [
+        (879, "a void in a cycle whose top-ups came after its invoices"),
         (1455, "a void of a set-off that another bill has corrected"),
         (2665, "proration credits at two tax rates and two exchange rates"),
         (3903, "a void of a purchase that is credited in full"),

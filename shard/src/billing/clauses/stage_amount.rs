@@ -348,17 +348,19 @@ impl<'a> Terms<'a> {
 
         // A correction takes back nothing that the cycle's earlier bills drew, except for a shortfall.
         let of_shortfalls = BalanceKey::prepaid_shortfalls(&clause.id);
-        let unused = Money(available.0 - self.used_of(&balance).0 - self.used_later(&balance).0.max(0));
         let refilled = Money(available.0 + self.overdraft_before_top_up(clause).0);
         let left = self.left_of_purchase((&purchase, &balance), refilled, drafts).ok_or_else(overflow)?;
+        let most = if self.input.keeps_draws { left } else { Money(i128::MAX) };
+        let unused = Money(available.0 - self.used_of(&balance).0 - self.used_later(&balance).0.max(0));
         let left = unused.max(Money(left.0 - self.drawn.get(&of_shortfalls).map_or(0, |drawn| drawn.0)));
 
         let group: Vec<usize> = (0..drafts.len()).collect();
         let indexes = self.owing(drafts, &group, |draft| self.prepaid_items(clause, draft, false));
-        let mut drawn = self.draw_oldest_first((clause, prepayment), left, &indexes, drafts)?;
+        let mut drawn = self.draw_oldest_first((clause, prepayment), [left, most], &indexes, drafts)?;
         let shortfalls = self.owing(drafts, &group, |draft| self.prepaid_items(clause, draft, true));
         if let Some((first, _)) = shortfalls.first() {
-            let paid = self.draw_oldest_first((clause, prepayment), Money(unused.0 - drawn.0), &shortfalls, drafts)?;
+            let rest = [unused, most].map(|limit| Money(limit.0 - drawn.0));
+            let paid = self.draw_oldest_first((clause, prepayment), rest, &shortfalls, drafts)?;
             drafts[*first].draw(&of_shortfalls, self.used_of(&of_shortfalls), paid).ok_or_else(overflow)?;
             drawn.0 += paid.0;
         }
@@ -372,11 +374,11 @@ impl<'a> Terms<'a> {
     }
 
     /// The oldest money pays first, and a top-up skips the amounts that were invoiced before it. Returns the amount
-    /// drawn of `left`.
+    /// drawn of `left`. A lower limit, `most`, leaves the newest money unused.
     fn draw_oldest_first(
         &self,
         (clause, prepayment): (&Clause, &Prepayment),
-        left: Money,
+        [left, most]: [Money; 2],
         indexes: &[ItemIndex],
         drafts: &mut [Draft<'_>],
     ) -> Result<Money, FoldError> {
@@ -384,8 +386,8 @@ impl<'a> Terms<'a> {
         for next in self.contract.invoiced.of(clause.id.as_str(), self.cycle).iter().map(Some).chain([None]) {
             let newer = next.map_or(Money::ZERO, |next| self.round_down(next.topped_up_since).min(rest));
             let ceilings = self.ceilings(clause, (indexes, drafts), invoiced);
-            drawn.0 +=
-                self.draw_prepayment((clause, prepayment), Money(rest.0 - newer.0), (indexes, &ceilings), drafts)?.0;
+            let usable = Money((rest.0 - newer.0).min(most.0 - drawn.0).max(0));
+            drawn.0 += self.draw_prepayment((clause, prepayment), usable, (indexes, &ceilings), drafts)?.0;
             (rest, invoiced) = (newer, next.map(|next| &next.invoiced));
         }
         Ok(drawn)

@@ -101,6 +101,8 @@ pub struct Rules {
     pub undoes_corrections: bool,
     /// A top-up does not pay an overdraft that was invoiced before it.
     pub keeps_invoiced_overdrafts: bool,
+    /// The invoiced amount of a fee counts for all its items, however the invoice has divided it.
+    pub shares_settled_fees: bool,
     /// Neither rounding nor a corrected automatic credit returns more than was paid.
     pub caps_returns: bool,
     /// A reprint says that its bill is settled even if the issuer has no payment instructions.
@@ -151,6 +153,7 @@ impl Rules {
             voids_keep_draws: machine >= 4,
             undoes_corrections: machine >= 4,
             keeps_invoiced_overdrafts: machine >= 4,
+            shares_settled_fees: machine >= 4,
             caps_returns: machine >= 4,
             prints_settlement: machine >= 4,
         }

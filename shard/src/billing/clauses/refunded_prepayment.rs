@@ -83,7 +83,9 @@ impl Terms<'_> {
             }
             _ => -increase.min(self.posted_in_cycle(&reversed)).min(lost),
         };
+        // A void leaves the loss from another cycle's refill unposted, or it would make later cycles due.
         let unposted = lost.checked_sub(self.posted_to(&forfeited)?)?;
+        let unposted = if self.input.keeps_draws { unposted.min(Money::ZERO) } else { unposted };
         let newly_forfeited = match self.input.rules.credits {
             _ if drawn.is_zero() => unposted.min(Money::ZERO),
             CreditRules::AverageTax | CreditRules::CycleTotal => {

@@ -29,6 +29,8 @@ struct SettledFee {
     item: usize,
     name: InvoicedFee,
     price: i128,
+    /// The amount that invoices or credit notes record for it.
+    recorded: i128,
     kept: i128,
 }
 
@@ -158,8 +160,8 @@ impl Terms<'_> {
         for (item, net) in draft.net.iter().enumerate().filter(|(_, net)| **net > Money::ZERO) {
             let before = fees.len();
             for (name, price) in fees_of(draft, item) {
-                let kept = amount(&SettledCharge::Fee(name.clone()), item).map_or(0, |paid| paid.min(price).max(0));
-                fees.push(SettledFee { item, name, price, kept });
+                let recorded = amount(&SettledCharge::Fee(name.clone()), item).unwrap_or_default().max(0);
+                fees.push(SettledFee { item, name, price, recorded, kept: recorded.min(price).max(0) });
             }
             if fees.len() == before
                 && let Some((charge, _)) =
@@ -170,6 +172,9 @@ impl Terms<'_> {
                 *sum += net.0;
                 members.extend(applies[item].then_some(item));
             }
+        }
+        if self.input.rules.shares_settled_fees {
+            share_among_items(draft, &mut fees);
         }
         self.settle_plans(clause, draft, paid, &mut fees);
         for fee in fees.iter().filter(|fee| fee.kept > 0 && applies[fee.item]) {
@@ -256,4 +261,31 @@ fn fees_of(draft: &Draft<'_>, item: usize) -> Vec<(InvoicedFee, i128)> {
     }
     let (list, price) = (prices.values().sum(), draft.sum(item, |stage| !stage.drawn).unwrap_or_default());
     prices.into_iter().map(|(fee, part)| (fee, scaled(price.0, part, list))).collect()
+}
+
+/// An invoice divides the discounts and credits of a fee among its subscriptions by their list prices. If they are
+/// separate items here, one can have less than its recorded amount, and the excess belongs to the others.
+fn share_among_items(draft: &Draft<'_>, fees: &mut [SettledFee]) {
+    let mut by_id = BTreeMap::<String, Vec<&mut SettledFee>>::new();
+    for fee in fees.iter_mut().filter(|fee| fee.recorded > 0) {
+        by_id.entry(fee.name.id.clone()).or_default().push(fee);
+    }
+    for mut fees in by_id.into_values().filter(|fees| fees.iter().any(|fee| fee.item != fees[0].item)) {
+        let mut room = BTreeMap::from_iter(fees.iter().map(|fee| (fee.item, draft.net[fee.item].0)));
+        let mut take = |fee: &SettledFee, wanted: i128| {
+            let room = room.entry(fee.item).or_default();
+            let part = wanted.min(*room).max(0);
+            *room -= part;
+            part
+        };
+        let mut excess = 0;
+        for fee in &mut fees {
+            fee.kept = take(fee, fee.kept);
+            excess += fee.recorded - fee.kept;
+        }
+        for fee in fees {
+            let part = take(fee, excess.min(fee.price - fee.kept));
+            (fee.kept, excess) = (fee.kept + part, excess - part);
+        }
+    }
 }

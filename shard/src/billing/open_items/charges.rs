@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::amounts::{Amounts, ByCharge, ChargeKey, converted, divide, key_of};
+use super::amounts::{Amounts, ByCharge, ChargeKey, MinorUnit, converted, divide, key_of};
 use super::automatic_credit::AutomaticCredit;
 use super::balances::{Balances, amount_of};
 use super::fee_key::fee_key;
@@ -144,6 +144,9 @@ impl Charges {
                             .any(|(key, sum)| key.text == tax.text && key.rate == Some(tax.share) && sum.base < 0)
                 });
                 let exact = if !bill.rules().has_open_items() { part } else { converted(bill, Money(weight))? };
+                // A correction of the charge's cycle can remove the exchange rate at which the credit was billed.
+                let is_outdated = bill.rules().caps_returns && !MinorUnit::of(bill).is_rounding(exact - part);
+                let exact = if is_outdated { part } else { exact };
                 let credit = AutomaticCredit { bill, payment: key, exact, postings: &self.postings };
                 self.amounts.add(&credit.with_taxes(&[(item.clone(), part)].into(), &taxes)?, 1);
                 self.rounding += credit.net() - part;

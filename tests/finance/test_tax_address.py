@@ -2,7 +2,7 @@
 
 from datetime import date, timedelta
 
-from test_books import TAX_ID, BooksTest
+from test_books import PRICES, TAX_ID, BooksTest
 
 GROUP = """
 { kind: Hierarchy, customer: group, catalogue: app, payers: [group, berlin], cycles: { first: 2026-10 } }
@@ -82,6 +82,29 @@ class TestTaxAddress(BooksTest):
     def test_an_address_needs_a_country(self):
         for address in ("--address Paris", "--city Paris"):
             self.assertIn("depends on its country", self.node.attempt(f"customers create anna {address}").stderr)
+        for country in ("country: FR", "country: DE"):
+            self.write("group.yaml", GROUP.replace(country, "address: [Main Street 1]"))
+            rejection = self.node.attempt("apply -f group.yaml").stdout
+            self.assertIn("depends on its country", " ".join(rejection.split()))
+
+    def test_a_stored_address_without_a_country_holds_its_bill(self):
+        catalogue, rates = PRICES.replace("app", "shop").replace("RE-", "R-").replace("GS-", "G-").split("---")[:2]
+        self.write("shop.yaml", catalogue)
+        self.node.run("apply -f shop.yaml")
+        for customer, address in (("anna", "--address Paris"), ("bert", ""), ("carl", "--city Paris")):
+            self.node.run(f"customers create {customer} --catalogue shop {address}")
+            self.use(customer, 1000, "2026-10-01")
+        self.write("rates.yaml", rates.replace("2026-09", "2026-10"))
+        self.node.run("apply -f rates.yaml")
+        self.advance("2026-11-10")
+        self.assertEqual([self.payables(name) for name in ("anna", "bert", "carl")], [[], ["119.00"], []])
+        self.assertIn("customer 'anna' depends on its country", " ".join(self.node.attempt("work list").stdout.split()))
+
+        self.node.run(f"customers update anna {ABROAD}")
+        self.node.run("customers update carl --country DE")
+        self.advance("2026-11-11")
+        self.assertEqual([self.payables(name) for name in ("anna", "carl")], [["100.00"], ["119.00"]])
+        self.verify("anna", "2026-10")
 
     def test_credits_count_for_the_vat_id_of_their_invoice(self):
         for customer in ("anna", "bert"):

@@ -116,7 +116,8 @@ impl CustomerProfile {
     }
 
     pub fn residence(&self, rules: Rules) -> Residence {
-        Residence::of(&self.country, &self.tax_id, rules)
+        let has_place = [&self.state, &self.postal_code, &self.city].iter().any(|part| !part.is_empty());
+        Residence::of(&self.country, &self.tax_id, rules).with_address(has_place || !self.address.is_empty(), rules)
     }
 
     pub fn location(&self) -> Location {

@@ -7,6 +7,8 @@ use super::vat_id::is_registration;
 
 /// The number of codes with two letters.
 const COUNTRIES: u16 = 26 * 26;
+/// Takes the country's place for an address that names none.
+const MISSING_COUNTRY: u16 = COUNTRIES + 1;
 
 /// A country, if one is known, and whether there is a tax id. It takes two bytes, so rating never reads a profile.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -37,8 +39,24 @@ impl Residence {
         Residence::new(Some(country), has_tax_id)
     }
 
+    /// Tells an address without a country from no address at all.
+    pub(crate) fn with_address(self, has_address: bool, rules: Rules) -> Residence {
+        let is_incomplete = has_address && rules.holds_undecided_taxes && !self.has_country();
+        if is_incomplete { Residence(MISSING_COUNTRY << 1 | self.0 & 1) } else { self }
+    }
+
+    /// Whether there is an address, but no country.
+    pub(crate) fn lacks_country(self) -> bool {
+        self.0 >> 1 == MISSING_COUNTRY
+    }
+
+    /// The part that selects rates, which a bill records.
+    pub(crate) fn recorded(self) -> Residence {
+        if self.lacks_country() { Residence(self.0 & 1) } else { self }
+    }
+
     pub fn country(self) -> Option<String> {
-        let index = (self.0 >> 1).checked_sub(1)?;
+        let index = (self.recorded().0 >> 1).checked_sub(1)?;
         Some([index / 26, index % 26].into_iter().map(|letter| char::from(b'A' + letter as u8)).collect())
     }
 
@@ -47,11 +65,11 @@ impl Residence {
     }
 
     pub(crate) fn has_country(self) -> bool {
-        self.0 >> 1 != 0
+        self.recorded().0 >> 1 != 0
     }
 
     pub(crate) fn has_country_of(self, other: Residence) -> bool {
-        self.0 >> 1 == other.0 >> 1
+        self.recorded().0 >> 1 == other.recorded().0 >> 1
     }
 
     pub(crate) fn is_in(self, country: &str) -> bool {
@@ -60,7 +78,8 @@ impl Residence {
 
     /// Takes the country and the tax id from `other` if it lacks them.
     pub(crate) fn or(self, other: Residence) -> Residence {
-        Residence(if self.0 >> 1 == 0 { self.0 | other.0 } else { self.0 | (other.0 & 1) })
+        let keeps_country = self.has_country() || other.0 >> 1 == 0;
+        Residence(if keeps_country { self.0 | (other.0 & 1) } else { other.0 | (self.0 & 1) })
     }
 
     /// The stored form, which is 0 for the default.
@@ -69,7 +88,7 @@ impl Residence {
     }
 
     pub(crate) fn from_code(code: u32) -> Result<Residence, &'static str> {
-        let code = u16::try_from(code).ok().filter(|code| code >> 1 <= COUNTRIES);
+        let code = u16::try_from(code).ok().filter(|code| code >> 1 <= MISSING_COUNTRY);
         code.map(Residence).ok_or("a customer's country is invalid")
     }
 }

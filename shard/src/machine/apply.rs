@@ -242,7 +242,7 @@ impl State {
         let checked_vat_ids = Rules::of(self.machine).checks_vat_ids;
         self.machine = version;
         if !checked_vat_ids && Rules::of(version).checks_vat_ids {
-            self.check_stored_tax_ids();
+            self.check_stored_addresses();
         }
         if supports(version, Feature::PackedCustomers) {
             self.start_packing();

@@ -65,14 +65,15 @@ impl TermsSource<'_> {
         let Some((mut document, mut used)) = self.merge_contract()? else { return Ok(None) };
         let mut gaps = AddressGaps::default();
         if let Some(rates) = TaxSelector::at(self.shared, self.cycle)? {
-            used.residence = self.basis.residence;
+            let residence = self.basis.residence;
+            used.residence = residence.recorded();
             if !self.has_tax(&document) {
                 if rates.uses_location {
                     used.location = self.basis.location.clone();
                 }
                 used.bill_to.clone_from(&self.basis.bill_to);
                 BillToDocument::fix_addresses(&mut document.bill_to, &used.bill_to);
-                let profile = TaxAddress { residence: used.residence, location: &used.location, rules: self.rules };
+                let profile = TaxAddress { residence, location: &used.location, rules: self.rules };
                 let clause;
                 (clause, gaps) = rates.clause(profile, &document, self.customer);
                 document.clauses.push(clause);

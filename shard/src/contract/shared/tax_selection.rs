@@ -41,8 +41,10 @@ impl ContractAddress {
         let [state, postal_code, city, country] = [&entry.state, &entry.postal_code, &entry.city, &entry.country]
             .map(|text| text.as_deref().unwrap_or_default());
         let has_tax_id = entry.tax_id.as_ref().is_some_and(|id| !rules.checks_vat_ids || is_registration(country, id));
-        let residence = Residence::new(Some(country), has_tax_id);
-        ContractAddress { residence, location: Location::new(state, postal_code, city) }
+        let location = Location::new(state, postal_code, city);
+        let has_address = !(entry.address.is_empty() && location.is_empty());
+        let residence = Residence::new(Some(country), has_tax_id).with_address(has_address, rules);
+        ContractAddress { residence, location }
     }
 
     /// A location comes whole from one source, and never from an address in another country.
@@ -164,11 +166,15 @@ impl TaxSelector {
         customer: &AccountId,
     ) -> (ClauseDocument, AddressGaps) {
         let (rules, mut rates, mut gaps) = (profile.rules, Vec::new(), AddressGaps::default());
-        for entry in contract.bill_to.iter().filter(|entry| entry.country.is_some() && rules.fixes_tax_addresses) {
+        for entry in contract.bill_to.iter().filter(|_| rules.fixes_tax_addresses) {
             let Some(payer) = entry.payer.as_ref().filter(|payer| *payer != customer) else { continue };
             let ContractAddress { residence, location } = ContractAddress::of_entry(entry, rules);
             let address = TaxAddress { residence, location: &location, rules };
-            gaps.payers.push((payer.clone(), self.gap(address)));
+            let gap = self.gap(address);
+            if entry.country.is_none() && gap.is_none() {
+                continue;
+            }
+            gaps.payers.push((payer.clone(), gap));
             rates.extend(self.rates(address).into_iter().map(|mut rate| {
                 rate.scope.payer = PatternTexts(vec![payer.to_string()]);
                 rate
@@ -183,11 +189,11 @@ impl TaxSelector {
 
     /// The part that an address lacks to decide its rates. A customer without any address has the last rate.
     pub fn gap(&self, address: TaxAddress<'_>) -> Option<AddressGap> {
+        if !address.residence.has_country() {
+            return (address.residence.lacks_country() && self.uses_address()).then_some(AddressGap::Country);
+        }
         if !self.uses_location || !address.rules.holds_undecided_taxes {
             return None;
-        }
-        if !address.residence.has_country() {
-            return (!address.location.is_empty()).then_some(AddressGap::Country);
         }
         let (state, [_, code, city]) = (address.known_state(), address.location.parts());
         let excludes = |conditions: &Conditions| {

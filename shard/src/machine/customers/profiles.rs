@@ -114,15 +114,17 @@ impl State {
         true
     }
 
-    /// Stops counting the stored tax ids that are no VAT ids, in the cycles that have not fixed their address.
-    pub(in crate::machine) fn check_stored_tax_ids(&mut self) {
+    /// Stops counting the stored tax ids that are no VAT ids, and marks the addresses without a country, in the cycles
+    /// that have not fixed their address.
+    pub(in crate::machine) fn check_stored_addresses(&mut self) {
         let rules = Rules::of(self.machine);
         for live in self.slots.iter_mut().flatten() {
             for number in live.data.customer_profiles.numbers() {
                 let profile = live.data.customer_profiles.get(number).current;
-                if !profile.tax_id.is_empty() && !profile.residence(rules).has_tax_id() {
+                let residence = profile.residence(rules);
+                if !profile.tax_id.is_empty() && !residence.has_tax_id() || residence.lacks_country() {
                     live.thaw();
-                    live.set_tax_address(number, (profile.residence(rules), profile.location()), rules);
+                    live.set_tax_address(number, (residence, profile.location()), rules);
                 }
             }
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::root_row::{EarlierAddress, RootRow};
 use super::roots::Root;
 use crate::base::id::{AccountId, CatalogueName};
-use crate::base::location::{AddressGap, Location, TaxAddress};
+use crate::base::location::{Location, TaxAddress};
 use crate::base::party::BillToDocument;
 use crate::base::profile::CustomerProfile;
 use crate::base::refusal::{Reason, Refusal};
@@ -29,9 +29,7 @@ impl AddressCheck {
     pub fn check(&self, customer: &AccountId, profile: &CustomerProfile) -> Result<(), Refusal> {
         let (location, rules) = (&profile.location(), self.rules);
         let address = self.contract.complete(TaxAddress { residence: profile.residence(rules), location, rules });
-        let lacks_country = !(address.residence.has_country() || profile.address.is_empty() && location.is_empty());
-        let gap = if lacks_country { Some(AddressGap::Country) } else { self.rates.gap(address) };
-        let gaps = AddressGaps { customer: gap, ..AddressGaps::default() };
+        let gaps = AddressGaps { customer: self.rates.gap(address), ..AddressGaps::default() };
         gaps.describe(customer, customer).map_or(Ok(()), |why| Err(Refusal::new(Reason::InvalidValue, why)))
     }
 }
@@ -115,5 +113,5 @@ impl RootRow {
 
 /// An address that only gains a state, a postal code or a city is the same place, so it applies to all open cycles.
 pub(super) fn is_same_place(before: TaxAddress<'_>, residence: Residence, location: &Location) -> bool {
-    before.residence == residence && location.completes(before.location)
+    before.residence.recorded() == residence.recorded() && location.completes(before.location)
 }

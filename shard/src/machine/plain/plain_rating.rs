@@ -207,7 +207,8 @@ impl StandardTerms {
     /// Only the tax depends on the address. It is swapped, so that addresses do not multiply the prepared terms.
     fn assign_tax(&mut self, plain: &PlainRoot, rules: Rules) {
         let Some(contract) = self.prepared.contract.as_mut().filter(|_| self.has_tax_rates) else { return };
-        let is_same_residence = std::mem::replace(&mut contract.basis.residence, plain.residence) == plain.residence;
+        let before = std::mem::replace(&mut contract.basis.residence, plain.residence.recorded());
+        let is_same_residence = before == plain.residence && contract.address_gaps.customer.is_none();
         let Some(swap) = &mut self.tax else { return };
         if swap.uses_location() && contract.basis.location != *plain.location() {
             contract.basis.location = plain.location().clone();

@@ -14,6 +14,7 @@ use crate::billing::clauses::deficit::invoiced_overdrafts;
 use crate::billing::fold::fold;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::open_items::balances::amount_of;
+use crate::billing::open_items::credits::has_credits;
 use crate::billing::open_items::further_bill::postings_elsewhere;
 use crate::billing::open_items::invoiced::credited_amounts;
 use crate::billing::plans::plan_purchases::{plan_purchases, purchases_with};
@@ -45,7 +46,7 @@ impl RatingRun<'_> {
         }
         let of_valid_documents = input.drawn.clone();
         if credit_rules != input.rules || !voided.is_empty() {
-            input.credited = credited_amounts(earlier.iter().chain(voided), input.rules);
+            input.credited = credited_amounts(in_issued_order(earlier, voided, input.rules).into_iter(), input.rules);
             input.overdrafts = invoiced_overdrafts(earlier.iter().chain(voided));
             remember_postings(&mut input, voided);
         }
@@ -54,7 +55,10 @@ impl RatingRun<'_> {
             Kind::Purchase => (self.purchases(&input)?, 0),
             _ => {
                 let mut whole = fold(&input)?;
-                if kind == Kind::Reissue && repeats_cycle(&input, &whole, earlier.iter().chain(voided)) {
+                if kind == Kind::Reissue
+                    && repeats_cycle(&input, &whole, earlier.iter().chain(voided))
+                    && changes_draws(&input, &whole)
+                {
                     whole = fold(&FoldInput { keeps_draws: true, ..input.clone() })?;
                 }
                 let unpriced = whole.iter().map(|body| body.unpriced.len() as u32).sum();
@@ -112,6 +116,21 @@ impl RatingRun<'_> {
     }
 }
 
+/// Puts each `voided` bill back after the bills that it was the difference to. The amounts that credit notes cover
+/// depend on the order in which bills have withheld and released them.
+fn in_issued_order<'b>(valid: &'b [BillBody], voided: &'b [BillBody], rules: Rules) -> Vec<&'b BillBody> {
+    if !rules.undoes_corrections || !valid.iter().chain(voided).any(has_credits) {
+        return valid.iter().chain(voided).collect();
+    }
+    let mut all = Vec::from_iter(valid.iter().map(|body| (hash_of(body), body)));
+    for body in voided {
+        let before = body.difference.as_ref().map_or(&[][..], |difference| &difference.earlier);
+        let after_those = all.iter().rposition(|(hash, _)| before.contains(hash)).map_or(0, |at| at + 1);
+        all.insert(if body.refund.is_some() { all.len() } else { after_those }, (hash_of(body), body));
+    }
+    all.into_iter().map(|(_, body)| body).collect()
+}
+
 /// Whether a void rates the `whole` cycle with the documents and the usage that its `documents` had. A balance that
 /// has become free since the close must then not change the total.
 fn repeats_cycle<'b>(input: &FoldInput<'_>, whole: &[BillBody], documents: impl Iterator<Item = &'b BillBody>) -> bool {
@@ -126,6 +145,15 @@ fn repeats_cycle<'b>(input: &FoldInput<'_>, whole: &[BillBody], documents: impl 
     input.rules.voids_keep_draws
         && bills.iter().filter(|bill| bill.until.is_none()).all(has_same_terms)
         && bills.iter().map(|bill| usage(bill)).sum::<i128>() == whole.iter().map(usage).sum::<i128>()
+}
+
+/// Whether the `whole` cycle uses another amount of any balance than its documents did.
+fn changes_draws(input: &FoldInput<'_>, whole: &[BillBody]) -> bool {
+    use BalanceKind::{Credit, Discount, Forfeited, Prepayment};
+    let new = drawn(whole, |_| true);
+    let keys = new.keys().chain(input.drawn.keys());
+    keys.filter(|key| matches!(key.kind, Credit | Discount | Prepayment | Forfeited))
+        .any(|key| amount_of(&new, key) != amount_of(&input.drawn, key))
 }
 
 /// Rating depends on what the cycle has posted so far: later cycles may have used up a balance since, and a credit note

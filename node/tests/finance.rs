@@ -181,3 +181,8 @@ fn customers_leave_without_losing_charges_or_leaking_data() {
 fn a_quote_is_the_bill() {
     run("test_quotes");
 }
+
+#[test]
+fn calls_edit_holdings() {
+    run("test_holdings");
+}

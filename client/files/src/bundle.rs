@@ -18,8 +18,7 @@ use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::{Money, print_scaled};
 use reckoner_shard::base::party::BillToDocument;
 use reckoner_shard::base::problem::Problem;
-use reckoner_shard::base::rules::MACHINE_VERSION;
-use reckoner_shard::base::rules::Rules;
+use reckoner_shard::base::rules::{Feature, MACHINE_VERSION, Rules, supports};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::annual::year_terms::YearTerms;
 use reckoner_shard::billing::body::bill::BillBody;
@@ -28,6 +27,8 @@ use reckoner_shard::billing::floors::unposted::{recall_true_ups, settled_years};
 use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::document::ContractDocument;
+use reckoner_shard::contract::holdings::split::SplitContract;
+use reckoner_shard::contract::holdings::terms::SharedInputs;
 use reckoner_shard::contract::shared::basis::TermsBasis;
 use reckoner_shard::contract::shared::merge::TermsSource;
 use reckoner_shard::contract::terms::Contract;
@@ -276,9 +277,13 @@ impl Bundle {
         let contract = contract.transpose().map_err(|problems| said("contract", &problems))?;
         let (customer, first, basis) = (&self.customer, documents.hierarchy.cycles.first, &self.basis);
         let (cycle, own, shared) = (self.cycle, documents.contract, &catalogue.shared);
-        let contract = TermsSource { customer, first, cycle, own, shared, basis, rules: Rules::of(machine) }
-            .compile()?
-            .or(contract);
+        let rules = Rules::of(machine);
+        let contract = match self.split_contract(own, machine)? {
+            Some(split) => Some(
+                split.terms(split.hash(), Some(SharedInputs { first, cycle, catalogue: &catalogue, basis, rules }))?,
+            ),
+            None => TermsSource { customer, first, cycle, own, shared, basis, rules }.compile()?.or(contract),
+        };
         let problems = documents.hierarchy.check();
         if problems.iter().any(Problem::is_error) {
             return Err(said("hierarchy", &problems));
@@ -314,6 +319,18 @@ impl Bundle {
             least: None,
             run: None,
         })
+    }
+
+    /// A contract as its base and its holdings, if the bills name it by those.
+    fn split_contract(
+        &self,
+        document: Option<&ContractDocument>,
+        machine: u32,
+    ) -> Result<Option<SplitContract>, Error> {
+        let Some(document) = document.filter(|_| supports(machine, Feature::Holdings)) else { return Ok(None) };
+        let split = SplitContract::of(document.clone());
+        let (hash, bodies) = (split.hash(), self.bodies()?);
+        Ok(bodies.iter().flat_map(|body| &body.contract).any(|named| named.hash == hash).then_some(split))
     }
 
     /// The bodies of its bills; an error if one was issued under rules that this program does not have.

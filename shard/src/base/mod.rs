@@ -30,4 +30,6 @@ pub mod time;
 pub mod vat_id;
 pub mod wide;
 pub mod work;
+#[doc(hidden)]
+pub mod work_counts;
 pub(crate) mod zigzag;

@@ -10,6 +10,7 @@ use super::electronic_address::{ElectronicAddress, is_email};
 use super::id::AccountId;
 use super::numbering::NumberingDocument;
 use super::problem::{DocumentPath, Problems};
+use super::work_counts::CONTRACT_PARSES;
 
 /// Days to pay where neither party states any.
 pub const PAYMENT_DAYS_DEFAULT: u32 = 30;
@@ -444,6 +445,7 @@ impl BillToDocument {
             #[serde(default)]
             bill_to: Vec<BillToDocument>,
         }
+        CONTRACT_PARSES.add();
         serde_json::from_slice::<ContractParties>(json).map(|contract| contract.bill_to).unwrap_or_default()
     }
 

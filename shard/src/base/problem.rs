@@ -45,6 +45,11 @@ impl Problem {
     pub fn is_error(&self) -> bool {
         self.severity == Severity::Error
     }
+
+    /// The sender of a call has no document in which to look a path up.
+    pub(crate) fn without_paths(problems: Vec<Problem>) -> Vec<Problem> {
+        problems.into_iter().map(|problem| Problem { path: Vec::new(), ..problem }).collect()
+    }
 }
 
 /// `skus[3].price: unknown price 's3-tiers'; declare it under prices`.

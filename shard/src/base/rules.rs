@@ -245,6 +245,8 @@ pub enum Feature {
     SingleCheckout,
     /// A bill of zero gets an invoice number if it changes a tax.
     TaxedZeroBills,
+    /// A call stores the customer's holdings beside a shared base, instead of a whole contract.
+    Holdings,
 }
 
 impl Feature {
@@ -269,7 +271,8 @@ impl Feature {
             | UniversalLedger
             | BankedCash
             | SingleCheckout
-            | TaxedZeroBills => 4,
+            | TaxedZeroBills
+            | Holdings => 4,
         }
     }
 }

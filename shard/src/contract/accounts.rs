@@ -41,8 +41,13 @@ impl Compiler<'_> {
             let path = DocumentPath::top().key("bill_to").index(index);
             self.check_account(format_args!("bill_to"), ("payer", payer), hierarchy, &path);
         }
-        for (index, own) in document.subscriptions.iter().enumerate() {
-            self.check_subscriber(own, hierarchy, &DocumentPath::top().key("subscriptions").index(index));
+        self.check_subscribers();
+    }
+
+    pub(super) fn check_subscribers(&mut self) {
+        let Some(hierarchy) = self.hierarchy else { return };
+        for (index, subscription) in self.entries.subscriptions.iter().enumerate() {
+            self.check_subscriber(subscription, hierarchy, &DocumentPath::top().key("subscriptions").index(index));
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::work_counts::CONTRACT_PARSES;
 use crate::pricing::catalogue::{Catalogue, MeterIndex};
 
 /// The offer of an agreement that names none.
@@ -23,6 +24,16 @@ pub struct AgreementDocument {
     /// that, add clauses whose scope names the service. Default: `public`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offer: Option<String>,
+}
+
+/// Adds an agreement to a service's public offer and lists it as `accepted`, unless the service already has one.
+pub(crate) fn accept_offer(agreements: &mut Vec<AgreementDocument>, accepted: &mut Vec<String>, service: &str) {
+    if agreements.iter().any(|agreement| agreement.service == service) {
+        return;
+    }
+    agreements.push(AgreementDocument { service: service.to_owned(), offer: None });
+    accepted.retain(|listed| listed != service);
+    accepted.push(service.to_owned());
 }
 
 /// The offers of a contract, by service.
@@ -46,6 +57,7 @@ impl Agreements {
             #[serde(default)]
             agreements: Vec<AgreementDocument>,
         }
+        CONTRACT_PARSES.add();
         serde_json::from_slice::<ContractAgreements>(json)
             .map(|own| Agreements::of(&own.agreements))
             .unwrap_or_default()

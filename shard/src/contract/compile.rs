@@ -7,8 +7,10 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use super::document::{ClauseDocument, ContractDocument, CreditKey};
+use super::agreement::AgreementDocument;
+use super::document::{ClauseDocument, ContractDocument, CreditKey, SubscriptionDocument};
 use super::document_scope::LadderPeriod;
+use super::grants::GrantsDocument;
 use super::known_names::KnownNames;
 use super::scope::Scope;
 use super::shared::basis::TermsBasis;
@@ -16,7 +18,7 @@ use super::shared::merge::TermsSource;
 use super::terms::{Clause, Contract, Mechanism};
 use super::year::{AnnualMeasure, YEARS_MAX, Yearly};
 use crate::account::tree::Hierarchy;
-use crate::base::id::ClauseId;
+use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::{BadNumber, Money, RATE_SCALE, Rate, SCALE, parse_scaled};
 use crate::base::party::BillToDocument;
 use crate::base::problem::{DocumentPath, Problem, Problems};
@@ -26,6 +28,7 @@ use crate::base::spelling::SpellChecker;
 use crate::base::time::{CycleId, CycleOrDay};
 use crate::base::wide::power_of_ten;
 use crate::base::work::{CHECK_STEPS_MAX, Work};
+use crate::base::work_counts::CONTRACT_COMPILATIONS;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::compile_ladder::number;
 use crate::pricing::limits::CLAUSES_MAX;
@@ -126,20 +129,24 @@ pub(crate) fn compile(
     hierarchy: Option<&Hierarchy>,
     work: &Work,
 ) -> (Option<Contract>, Vec<Problem>) {
+    CONTRACT_COMPILATIONS.add();
     let mut compiler = Compiler::new(document, catalogue, hierarchy, work);
     let contract = compiler.run();
-    if !work.trusts() && work.is_over() {
-        let what = format!("this contract of {} clauses", document.clauses.len());
-        let help = "in the clauses' scopes, replace * patterns with exact names or list fewer patterns; or merge \
-                    clauses that have the same effect";
-        work.check_limit(&what, help, &mut compiler.problems);
-    }
-    let good = !compiler.problems.has_errors();
-    (contract.filter(|_| good), compiler.problems.into_vec())
+    compiler.finish(contract, document.clauses.len())
+}
+
+/// The parts of a contract that belong to one customer. They come from its document or from its holdings.
+#[derive(Clone, Copy)]
+pub(super) struct Entries<'a> {
+    pub root: &'a AccountId,
+    pub subscriptions: &'a [SubscriptionDocument],
+    pub grants: &'a GrantsDocument,
+    pub agreements: &'a [AgreementDocument],
 }
 
 pub(super) struct Compiler<'a> {
     pub(super) document: &'a ContractDocument,
+    pub(super) entries: Entries<'a>,
     pub(super) catalogue: Option<&'a Catalogue>,
     pub(super) hierarchy: Option<&'a Hierarchy>,
     known: OnceCell<KnownNames<'a>>,
@@ -158,8 +165,10 @@ impl<'a> Compiler<'a> {
     ) -> Self {
         // Only the author of a document needs warnings and advice.
         let spelling = if work.trusts() { SpellChecker::silent() } else { SpellChecker::default() };
+        let ContractDocument { root, subscriptions, grants, agreements, .. } = document;
         Compiler {
             document,
+            entries: Entries { root, subscriptions, grants, agreements },
             catalogue,
             hierarchy,
             known: OnceCell::new(),
@@ -173,6 +182,27 @@ impl<'a> Compiler<'a> {
     pub(super) fn known(&self) -> Option<&KnownNames<'a>> {
         let list = || KnownNames::new(self.document, self.catalogue, self.hierarchy);
         (!self.work.trusts()).then(|| self.known.get_or_init(list))
+    }
+
+    /// The problems, and the `contract` of so many clauses if none of them is an error.
+    pub(super) fn finish(mut self, contract: Option<Contract>, clauses: usize) -> (Option<Contract>, Vec<Problem>) {
+        if !self.work.trusts() && self.work.is_over() {
+            let what = format!("this contract of {clauses} clauses");
+            let help = "in the clauses' scopes, replace * patterns with exact names or list fewer patterns; or merge \
+                        clauses that have the same effect";
+            self.work.check_limit(&what, help, &mut self.problems);
+        }
+        (contract.filter(|_| !self.problems.has_errors()), self.problems.into_vec())
+    }
+
+    pub(super) fn check_clause_count(&mut self, count: usize) {
+        if count > CLAUSES_MAX {
+            self.problems.error(
+                &DocumentPath::top().key("clauses"),
+                format!("the contract has {count} clauses, but the limit is {CLAUSES_MAX}"),
+                "merge clauses that have the same rate into one clause with a wider scope",
+            );
+        }
     }
 
     fn run(&mut self) -> Option<Contract> {
@@ -194,15 +224,7 @@ impl<'a> Compiler<'a> {
         }
         let credit_order = self.credit_order(&top.key("credit_order"));
         let invoiced = self.grant_history();
-        if document.clauses.len() > CLAUSES_MAX {
-            let message =
-                format!("the contract has {} clauses, but the limit is {CLAUSES_MAX}", document.clauses.len());
-            self.problems.error(
-                &top.key("clauses"),
-                message,
-                "merge clauses that have the same rate into one clause with a wider scope",
-            );
-        }
+        self.check_clause_count(document.clauses.len());
 
         // Compile every clause, also after an error, so that the author sees all problems at once.
         let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
@@ -221,7 +243,7 @@ impl<'a> Compiler<'a> {
         }
         BillToDocument::check_all(&document.bill_to, &top.key("bill_to"), &mut self.problems);
         self.check_accounts();
-        self.check_grants();
+        self.check_grants(document.clauses.iter());
         self.check_extends(&top.key("extends"));
         self.warn_of_unused();
 
@@ -308,7 +330,7 @@ impl<'a> Compiler<'a> {
         }
     }
 
-    fn clause(&mut self, document: &ClauseDocument, path: &DocumentPath) -> Option<Clause> {
+    pub(super) fn clause(&mut self, document: &ClauseDocument, path: &DocumentPath) -> Option<Clause> {
         let heading = document.heading();
         let id = heading.id;
         let read_id = ClauseId::new(id).map_err(|error| self.problems.refuse(&path.key("id"), error)).ok();

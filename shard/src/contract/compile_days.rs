@@ -51,7 +51,7 @@ impl Compiler<'_> {
                 ),
                 help,
             );
-        } else if self.document.grants.duration(id).is_none() {
+        } else if self.entries.grants.duration(id).is_none() {
             // A call chooses a day only if the meters keep days. A later meter must not make the contract invalid.
             [from, to].into_iter().flatten().for_each(|day| self.check_meters(clause, day, &path));
         }

@@ -17,14 +17,14 @@ const LIMIT_DEFAULT: u32 = 5;
 const LIMIT_MAX: u32 = 31;
 
 impl Compiler<'_> {
-    pub(super) fn check_grants(&mut self) {
-        let document = self.document;
-        if document.grants.is_empty() {
+    pub(super) fn check_grants<'c>(&mut self, clauses: impl Iterator<Item = &'c ClauseDocument>) {
+        let grants = self.entries.grants;
+        if grants.is_empty() {
             return;
         }
         let path = DocumentPath::top().key("grants");
-        let clauses: BTreeMap<&str, &ClauseDocument> = document.clauses.iter().map(|own| (own.id(), own)).collect();
-        for (index, id) in document.grants.clauses.iter().enumerate() {
+        let clauses: BTreeMap<&str, &ClauseDocument> = clauses.map(|clause| (clause.id(), clause)).collect();
+        for (index, id) in grants.clauses.iter().enumerate() {
             if !matches!(clauses.get(id.as_str()), Some(Credit(_) | Percent(_) | FixedDiscount(_) | Prepayment(_))) {
                 self.problems.error(
                     &path.key("clauses").index(index),
@@ -34,7 +34,7 @@ impl Compiler<'_> {
             }
         }
 
-        for (index, DurationDocument { clause, from, months }) in document.grants.durations.iter().enumerate() {
+        for (index, DurationDocument { clause, from, months }) in grants.durations.iter().enumerate() {
             if *months == 0 || *months > CycleId::LAST.ordinal() - from.ordinal() {
                 let (path, help) = (path.key("durations").index(index).key("months"), "use a number such as 3");
                 self.problems.error(&path, format!("grant {clause} cannot last {months} months"), help);
@@ -42,7 +42,7 @@ impl Compiler<'_> {
         }
 
         let mut seen = BTreeSet::new();
-        for (index, own) in document.grants.top_ups.iter().enumerate() {
+        for (index, own) in grants.top_ups.iter().enumerate() {
             let (id, path) = (&own.id, path.key("top_ups").index(index));
             if !seen.insert(id) {
                 self.problems.error(&path.key("id"), format!("top-up {id} is listed twice"), "remove the duplicate");
@@ -59,17 +59,22 @@ impl Compiler<'_> {
 
     pub(super) fn grant_history(&mut self) -> GrantHistory {
         let path = |position| DocumentPath::top().key("grants").key("invoiced").index(position);
-        GrantHistory::compile(&self.document.grants, |position, field, text| self.amount(text, field, &path(position)))
+        GrantHistory::compile(self.entries.grants, |position, field, text| self.amount(text, field, &path(position)))
     }
 
     /// The amount of a prepayment together with its top-ups.
     pub(super) fn prepaid_amount(&mut self, clause: &PrepaymentDocument, path: &DocumentPath) -> Money {
-        let (document, mut sum) = (self.document, self.amount(&clause.amount, "amount", path));
-        for (index, own) in document.grants.top_ups.iter().enumerate().filter(|(_, own)| own.prepayment == clause.id) {
+        let amount = self.amount(&clause.amount, "amount", path);
+        self.with_top_ups(&clause.id, amount)
+    }
+
+    pub(super) fn with_top_ups(&mut self, id: &str, mut sum: Money) -> Money {
+        let top_ups = self.entries.grants.top_ups.iter().enumerate();
+        for (index, top_up) in top_ups.filter(|(_, top_up)| top_up.prepayment == id) {
             let path = DocumentPath::top().key("grants").key("top_ups").index(index);
-            sum = Money(sum.0 + self.amount(&own.amount, "amount", &path).0);
+            sum = Money(sum.0 + self.amount(&top_up.amount, "amount", &path).0);
             if sum > AMOUNT_MAX {
-                let message = format!("prepayment {} and its top-ups add up to more than {AMOUNT_MAX}", clause.id);
+                let message = format!("prepayment {id} and its top-ups add up to more than {AMOUNT_MAX}");
                 self.problems.error(&path, message, "use a smaller amount, or another prepayment");
                 break;
             }

@@ -10,20 +10,20 @@ use crate::pricing::catalogue::Catalogue;
 
 impl Compiler<'_> {
     pub(super) fn agreements(&mut self, clauses: &[Clause]) -> Agreements {
-        let (document, top) = (self.document, DocumentPath::top());
-        let agreements = Agreements::of(&document.agreements);
-        if document.agreements.len() > AGREEMENTS_MAX {
+        let (entries, top) = (self.entries, DocumentPath::top());
+        let agreements = Agreements::of(entries.agreements);
+        if entries.agreements.len() > AGREEMENTS_MAX {
             let message = format!("the contract has more than {AGREEMENTS_MAX} agreements");
             self.problems.error(&top.key("agreements"), message, "remove those that are no longer used");
             return agreements;
         }
-        for (index, own) in document.agreements.iter().enumerate() {
-            self.check_agreement(own, &document.agreements[..index], &top.key("agreements").index(index));
+        for (index, own) in entries.agreements.iter().enumerate() {
+            self.check_agreement(own, &entries.agreements[..index], &top.key("agreements").index(index));
         }
 
         let Some(catalogue) = self.catalogue.filter(|own| own.has_sellers()) else { return agreements };
-        for (index, own) in document.subscriptions.iter().enumerate() {
-            let has_ended = own.to.is_some_and(|to| to <= document.effective.start());
+        for (index, own) in entries.subscriptions.iter().enumerate() {
+            let has_ended = own.to.is_some_and(|to| to <= self.document.effective.start());
             let mut services = subscribed_services(own, catalogue).filter(|_| !has_ended);
             if let Some(service) = services.find(|own| agreements.offer(own).is_none()) {
                 self.problems.error(

@@ -16,6 +16,7 @@ use super::grants::GrantsDocument;
 use crate::base::id::{AccountId, GroupName};
 use crate::base::party::BillToDocument;
 use crate::base::time::{CycleId, CycleOrDay, Timestamp};
+use crate::base::work_counts::{CONTRACT_PARSES, CONTRACT_SERIALISATIONS};
 use crate::pricing::entitlements::document::{CapDocument, Features};
 use crate::pricing::order::Stage;
 
@@ -451,11 +452,13 @@ impl ContractDocument {
 
     /// The bytes that are stored and hashed.
     pub fn canonical(&self) -> Vec<u8> {
+        CONTRACT_SERIALISATIONS.add();
         serde_json::to_vec(self).expect("a document of strings serializes")
     }
 
     /// Reads such bytes. Other crates call this, so that the reader is compiled once.
     pub fn from_json(json: &[u8]) -> serde_json::Result<Self> {
+        CONTRACT_PARSES.add();
         // One check of the whole text is faster than one for each string.
         serde_json::from_str(str::from_utf8(json).map_err(serde::de::Error::custom)?)
     }

@@ -1,11 +1,15 @@
-//! Writes a requested credit, coupon or top-up into a contract document. A repeated request changes nothing.
+//! Writes a requested credit, coupon or top-up into a customer's holdings. A repeated request changes nothing.
+
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
-use super::document::{ClauseDocument, ContractDocument};
+use super::document::ClauseDocument;
 use super::document_clause::CreditStage;
 use super::grants::{AutoTopUpDocument, TopUpDocument};
+use super::holdings::call_clause::{CallClause, CallKind};
+use super::holdings::entries::Holdings;
+use super::holdings::split::SplitContract;
 use super::past_grants::{GrantKey, PastGrants};
 use super::shared::document::TAX_RATES_CLAUSE;
 use crate::base::money::Money;
@@ -57,12 +61,12 @@ impl GrantRequest {
         }
     }
 
-    /// Changes the document, and returns the id of the clause concerned. `terms` has all of the customer's clauses
-    /// before the change, and `current` is the current cycle. A new prepayment pays for `services`, or for everything.
+    /// Changes the holdings, and returns the id of the clause concerned. `shared` has the ids of the customer's shared
+    /// clauses, and `current` is the current cycle. A new prepayment pays for `services`, or for everything.
     pub(crate) fn add_to(
         &self,
-        document: &mut ContractDocument,
-        (terms, past): (&ContractDocument, &PastGrants),
+        contract: &mut SplitContract,
+        (shared, past): (&BTreeSet<String>, &PastGrants),
         services: &[String],
         current: CycleId,
     ) -> Result<String, Refusal> {
@@ -72,21 +76,25 @@ impl GrantRequest {
                 if is_same { Ok(grant.id.clone()) } else { Err(other_terms(&grant.id)) }
             }
             GrantRequest::TopUp { id, prepayment, amount, .. } if past.has_top_up(id) => {
-                let mut named =
-                    document.grants.top_ups.iter().map(|known| prepayment.as_ref().unwrap_or(&known.prepayment));
+                let mut named = contract
+                    .holdings
+                    .grants
+                    .top_ups
+                    .iter()
+                    .map(|known| prepayment.as_ref().unwrap_or(&known.prepayment));
                 let is_same = |name: &&String| past.compare(GrantKey::of_top_up(id, name, *amount)) == Some(true);
                 named.find(is_same).cloned().ok_or_else(|| other_terms(id))
             }
-            GrantRequest::Clause(grant) => grant.add_to(document, terms, current).map(|()| grant.id.clone()),
+            GrantRequest::Clause(grant) => grant.add_to(contract, shared, current).map(|()| grant.id.clone()),
             GrantRequest::TopUp { id, prepayment, amount, is_automatic } => {
-                if let Some(known) = document.grants.top_ups.iter().find(|own| own.id == *id) {
+                if let Some(known) = contract.holdings.grants.top_ups.iter().find(|own| own.id == *id) {
                     let is_same = known.amount.parse().ok() == Some(*amount)
                         && prepayment.as_ref().is_none_or(|own| *own == known.prepayment);
                     return if is_same { Ok(known.prepayment.clone()) } else { Err(other_terms(id)) };
                 }
-                let prepayment = choose_prepayment(prepayment.as_deref(), terms, current)?;
-                open_prepayment(document, terms, (&prepayment, services), current);
-                document.grants.top_ups.push(TopUpDocument {
+                let prepayment = choose_prepayment(prepayment.as_deref(), (contract, shared), current)?;
+                open_prepayment(contract, shared, (&prepayment, services), current);
+                contract.holdings.grants.top_ups.push(TopUpDocument {
                     id: id.clone(),
                     prepayment: prepayment.clone(),
                     amount: amount.to_string(),
@@ -96,13 +104,13 @@ impl GrantRequest {
                 Ok(prepayment)
             }
             GrantRequest::AutoTopUp { prepayment, rule } => {
-                let id = choose_prepayment(prepayment.as_deref(), terms, current)?;
-                if rule.is_none() && !has_clause(terms, &id) {
+                let id = choose_prepayment(prepayment.as_deref(), (contract, shared), current)?;
+                if rule.is_none() && !has_clause(contract, shared, &id) {
                     let detail = "the customer has no prepayment, so there are no automatic top-ups to stop";
                     return Err(Refusal::new(Reason::NotFound, detail));
                 }
-                open_prepayment(document, terms, (&id, services), current);
-                set_rule(document, &id, rule.clone())?;
+                open_prepayment(contract, shared, (&id, services), current);
+                set_rule(&mut contract.holdings, &id, rule.clone())?;
                 Ok(id)
             }
         }
@@ -112,17 +120,18 @@ impl GrantRequest {
     /// version `before` it. Returns false if the clause does not reach that version.
     pub(crate) fn carry_to(
         &self,
-        scheduled: &mut ContractDocument,
-        (before, id): (&ContractDocument, &str),
+        scheduled: &mut SplitContract,
+        (before, id): (&Holdings, &str),
     ) -> Result<bool, Refusal> {
-        let known = scheduled.clauses.iter().find(|clause| clause.id() == id);
-        let is_prepayment = matches!(known, Some(ClauseDocument::Prepayment(_)));
-        match (before.granted(id), known) {
+        let known = scheduled.clauses().find(|clause| clause.id() == id);
+        let is_prepayment = known.map(|known| matches!(known, ClauseDocument::Prepayment(_)));
+        let scheduled = &mut scheduled.holdings;
+        match (before.granted(id), is_prepayment) {
             (Some(granted), None) => {
-                grant(scheduled, granted.clone());
+                scheduled.grant(granted.clone());
                 scheduled.grants.durations.extend(before.grants.duration(id).cloned());
             }
-            (_, Some(_)) if is_prepayment && !matches!(self, GrantRequest::Clause(_)) => {}
+            (_, Some(true)) if !matches!(self, GrantRequest::Clause(_)) => {}
             (Some(_), Some(_)) => return Err(other_terms(id)),
             (None, _) => return Ok(false),
         }
@@ -138,17 +147,12 @@ impl GrantRequest {
 }
 
 impl ClauseGrant {
-    fn add_to(
-        &self,
-        document: &mut ContractDocument,
-        terms: &ContractDocument,
-        current: CycleId,
-    ) -> Result<(), Refusal> {
+    fn add_to(&self, contract: &mut SplitContract, shared: &BTreeSet<String>, current: CycleId) -> Result<(), Refusal> {
         // A request that is repeated in a later cycle still means the cycle of its first attempt.
-        let known = document.granted(&self.id);
+        let known = contract.holdings.granted(&self.id);
         let first = known.and_then(|own| own.heading().effective).map(CycleOrDay::first);
         let clause = self.clause(self.effective.or(first).unwrap_or(current))?;
-        let is_repeated = |known: &ClauseDocument| match document.grants.duration(&self.id) {
+        let is_repeated = |known: &ClauseDocument| match contract.holdings.grants.duration(&self.id) {
             Some(duration) => {
                 GrantKey::of_clause(known) == GrantKey::of_clause(&clause)
                     && self.months == Some(duration.months)
@@ -158,7 +162,7 @@ impl ClauseGrant {
         };
         match known {
             Some(known) if is_repeated(known) => {}
-            None if !has_clause(terms, &self.id) => grant(document, clause),
+            None if !has_clause(contract, shared, &self.id) => contract.holdings.grant(clause),
             _ => return Err(other_terms(&self.id)),
         }
         Ok(())
@@ -172,51 +176,41 @@ impl ClauseGrant {
                 Refusal::new(Reason::InvalidValue, detail)
             })
         };
-        let mut fields = match &self.benefit {
-            Benefit::Credit(amount, stage) => {
-                json!({ "mechanism": "credit", "amount": amount.to_string(), "stage": stage })
-            }
-            Benefit::PercentOff(off) => json!({ "mechanism": "percent", "kind": "cross_service", "percent": off }),
-            Benefit::AmountOff(off) => json!({ "mechanism": "fixed_discount", "amount": off.to_string() }),
+        let kind = match &self.benefit {
+            Benefit::Credit(amount, stage) => CallKind::Credit { amount: amount.to_string(), stage: *stage },
+            Benefit::PercentOff(percent) => CallKind::PercentOff(percent.clone()),
+            Benefit::AmountOff(amount) => CallKind::AmountOff(amount.to_string()),
         };
-        fields["text"] = json!(self.text);
-        fields["until"] = json!(self.months.map(end).transpose()?);
-        Ok(clause_of(&self.id, effective, fields))
+        let until = self.months.map(end).transpose()?.map(CycleOrDay::Cycle);
+        let (id, text, effective) = (self.id.clone(), self.text.clone(), Some(CycleOrDay::Cycle(effective)));
+        Ok(CallClause { id, text, effective, until, kind }.into_clause())
     }
 }
 
-/// Builds a clause from JSON, so that its other fields get the same defaults as in a file.
-fn clause_of(id: &str, effective: CycleId, mut fields: Value) -> ClauseDocument {
-    fields["id"] = json!(id);
-    fields["effective"] = json!(effective);
-    serde_json::from_slice(&serde_json::to_vec(&fields).expect("a JSON value serializes"))
-        .expect("the fields are those of the mechanism")
-}
-
-fn grant(document: &mut ContractDocument, clause: ClauseDocument) {
-    document.grants.clauses.push(clause.id().to_owned());
-    document.clauses.push(clause);
-}
-
 /// The clause of the catalogue's tax rates always counts, because a grant with its id would switch later rates off.
-fn has_clause(terms: &ContractDocument, id: &str) -> bool {
-    id == TAX_RATES_CLAUSE || terms.clauses.iter().any(|clause| clause.id() == id)
+fn has_clause(contract: &SplitContract, shared: &BTreeSet<String>, id: &str) -> bool {
+    id == TAX_RATES_CLAUSE || shared.contains(id) || contract.clauses().any(|clause| clause.id() == id)
 }
 
 /// The prepayment that a request means. A new one is opened only if none is in force, so a typo cannot open a second.
-fn choose_prepayment(named: Option<&str>, terms: &ContractDocument, current: CycleId) -> Result<String, Refusal> {
+fn choose_prepayment(
+    named: Option<&str>,
+    (contract, shared): (&SplitContract, &BTreeSet<String>),
+    current: CycleId,
+) -> Result<String, Refusal> {
+    let terms = &contract.base.document;
     let is_usable = |clause: &&ClauseDocument| {
         let heading = clause.heading();
         matches!(clause, ClauseDocument::Prepayment(_))
             && heading.effective.map_or(terms.effective, CycleOrDay::first) <= current
             && heading.until.map(CycleOrDay::after).or(terms.until).is_none_or(|until| current < until)
     };
-    let usable: Vec<&str> = terms.clauses.iter().filter(is_usable).map(ClauseDocument::id).collect();
+    let usable: Vec<&str> = contract.clauses().filter(is_usable).map(ClauseDocument::id).collect();
     let new = named.unwrap_or(DEFAULT_PREPAYMENT);
     let detail = match (named, &usable[..]) {
         (None, [only]) => return Ok((*only).to_owned()),
         (Some(id), _) if usable.contains(&id) => return Ok(id.to_owned()),
-        (_, []) if !has_clause(terms, new) => return Ok(new.to_owned()),
+        (_, []) if !has_clause(contract, shared, new) => return Ok(new.to_owned()),
         (_, []) => format!("clause {new} is not a prepayment that applies in {current}; set `prepayment` to a new id"),
         _ => format!("set `prepayment` to one of the customer's prepayments: {:.400}", usable.join(", ")),
     };
@@ -224,30 +218,26 @@ fn choose_prepayment(named: Option<&str>, terms: &ContractDocument, current: Cyc
 }
 
 fn open_prepayment(
-    document: &mut ContractDocument,
-    terms: &ContractDocument,
+    contract: &mut SplitContract,
+    shared: &BTreeSet<String>,
     (id, services): (&str, &[String]),
     current: CycleId,
 ) {
-    if !has_clause(terms, id) {
-        let mut fields = json!({ "mechanism": "prepayment", "amount": "0", "purchase": true });
-        if !services.is_empty() {
-            fields["scope"] = json!({ "service": services });
-        }
-        grant(document, clause_of(id, current, fields));
+    if !has_clause(contract, shared, id) {
+        let kind = CallKind::Prepayment { services: services.to_vec(), rule: None };
+        let (id, effective) = (id.to_owned(), Some(CycleOrDay::Cycle(current)));
+        contract.holdings.grant(CallClause { id, text: None, effective, until: None, kind }.into_clause());
     }
 }
 
 /// A prepayment that a file defines takes its rule from that file, which would undo a call when it is applied again.
-fn set_rule(document: &mut ContractDocument, id: &str, rule: Option<AutoTopUpDocument>) -> Result<(), Refusal> {
-    let is_granted = document.granted(id).is_some();
-    let Some(ClauseDocument::Prepayment(own)) = document.clauses.iter_mut().find(|own| is_granted && own.id() == id)
-    else {
+fn set_rule(holdings: &mut Holdings, id: &str, rule: Option<AutoTopUpDocument>) -> Result<(), Refusal> {
+    let Some(ClauseDocument::Prepayment(prepayment)) = holdings.granted_mut(id) else {
         let detail =
             format!("prepayment {id} is defined in a contract document; set or remove its `auto_top_up` there");
         return Err(Refusal::new(Reason::InvalidValue, detail));
     };
-    own.auto_top_up = rule;
+    prepayment.auto_top_up = rule;
     Ok(())
 }
 

@@ -2,34 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::agreement::AgreementDocument;
-use super::document::{ClauseDocument, ContractDocument, SubscriptionDocument};
+use super::agreement::{AgreementDocument, accept_offer};
+use super::document::{ContractDocument, SubscriptionDocument};
 use super::grants::InvoicedDocument;
 use crate::base::refusal::{Reason, Refusal};
 
 impl ContractDocument {
-    /// Adds an agreement to a service's public offer as a grant, unless the service already has an agreement.
-    pub(crate) fn accept_offer(&mut self, service: &str) {
-        if self.agreements.iter().any(|agreement| agreement.service == service) {
-            return;
-        }
-        self.agreements.push(AgreementDocument { service: service.to_owned(), offer: None });
-        self.grants.agreements.retain(|listed| listed != service);
-        self.grants.agreements.push(service.to_owned());
-    }
-
     /// Adds the offers that the customer accepted under the `previous` version, unless this one lists them as grants.
     fn inherit_agreements(&mut self, previous: &ContractDocument) {
         for AgreementDocument { service, .. } in &previous.agreements {
             if previous.grants.agreements.contains(service) && !self.grants.agreements.contains(service) {
-                self.accept_offer(service);
+                accept_offer(&mut self.agreements, &mut self.grants.agreements, service);
             }
         }
-    }
-
-    /// The clause with an id, if it is a grant.
-    pub(crate) fn granted(&self, id: &str) -> Option<&ClauseDocument> {
-        self.grants.clauses.iter().find(|own| *own == id).and_then(|_| self.clauses.iter().find(|own| own.id() == id))
     }
 
     /// Adds the grants of the `previous` version that this one does not list.

@@ -29,6 +29,8 @@ pub mod floor;
 pub mod grant_request;
 pub mod grants;
 pub mod hints;
+#[doc(hidden)]
+pub mod holdings;
 mod ineffective;
 mod inheritance;
 pub mod invoiced;

@@ -1,13 +1,15 @@
 //! From a contract document's subscriptions to those that count: who, what and when, checked against a catalogue.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
-use super::compile::Compiler;
-use super::document::{ContractDocument, SubscriptionDocument};
+use super::compile::{Compiler, Entries};
+use super::document::{ANY_CUSTOMER, ContractDocument, SubscriptionDocument};
 use super::subscription::{SubscribedItem, Subscriber, Subscription};
-use crate::base::id::{ClauseId, SkuId};
+use crate::base::id::{AccountId, ClauseId, SkuId};
 use crate::base::money::Quantity;
 use crate::base::problem::DocumentPath;
+use crate::base::time::CycleId;
 use crate::base::work::Work;
 use crate::pricing::active::Span;
 use crate::pricing::catalogue::Catalogue;
@@ -17,24 +19,28 @@ use crate::pricing::document_pool::PoolPeriod;
 use crate::pricing::limits::{FEE_QUANTITY_MAX, SUBSCRIPTIONS_MAX};
 use crate::pricing::pool::SplitKey;
 
-impl ContractDocument {
-    /// Compiles one subscription of this contract without a catalogue. `None` if it is invalid.
-    pub(super) fn read_subscription(&self, subscription: &SubscriptionDocument) -> Option<Subscription> {
+/// A subscription depends on no other terms of its contract than the other subscriptions.
+static NO_TERMS: LazyLock<ContractDocument> = LazyLock::new(|| {
+    ContractDocument::empty(&AccountId::new(ANY_CUSTOMER).expect("it is a name"), CycleId::FIRST, CycleId::FIRST)
+});
+
+impl SubscriptionDocument {
+    /// Compiles one of a customer's `subscriptions` without a catalogue. `None` if it is invalid.
+    pub(super) fn read(&self, root: &AccountId, subscriptions: &[SubscriptionDocument]) -> Option<Subscription> {
         let work = Work::trusting(0);
-        let mut compiler = Compiler::new(self, None, None, &work);
-        compiler.subscription(subscription, &DocumentPath::top()).filter(|_| !compiler.problems.has_errors())
+        let mut compiler = Compiler::new(&NO_TERMS, None, None, &work);
+        compiler.entries = Entries { root, subscriptions, ..compiler.entries };
+        compiler.subscription(self, &DocumentPath::top()).filter(|_| !compiler.problems.has_errors())
     }
 }
 
 impl Compiler<'_> {
     pub(super) fn subscriptions(&mut self) -> Vec<Option<Subscription>> {
-        let document = self.document;
+        let written = self.entries.subscriptions;
         let top = DocumentPath::top().key("subscriptions");
-        if document.subscriptions.len() > SUBSCRIPTIONS_MAX {
-            let message = format!(
-                "the contract has {} subscriptions, but the limit is {SUBSCRIPTIONS_MAX}",
-                document.subscriptions.len()
-            );
+        if written.len() > SUBSCRIPTIONS_MAX {
+            let message =
+                format!("the contract has {} subscriptions, but the limit is {SUBSCRIPTIONS_MAX}", written.len());
             self.problems.error(
                 &top,
                 message,
@@ -42,8 +48,8 @@ impl Compiler<'_> {
             );
         }
         let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
-        let mut subscriptions = Vec::with_capacity(document.subscriptions.len());
-        for (index, subscription) in document.subscriptions.iter().enumerate() {
+        let mut subscriptions = Vec::with_capacity(written.len());
+        for (index, subscription) in written.iter().enumerate() {
             let path = top.index(index);
             if let Some(first) = seen.insert(&subscription.id, index) {
                 let message =
@@ -66,7 +72,7 @@ impl Compiler<'_> {
         // The subscriber is one account, or one group of a payer.
         let who = match (&document.account, &document.payer, &document.group) {
             (Some(account), None, None) | (None, Some(account), None) => Some(Subscriber::Account(account.clone())),
-            (None, None, None) => Some(Subscriber::Account(self.document.root.clone())),
+            (None, None, None) => Some(Subscriber::Account(self.entries.root.clone())),
             (None, Some(payer), Some(group)) => Some(Subscriber::Group(payer.clone(), group.clone())),
             _ => {
                 self.problems.error(

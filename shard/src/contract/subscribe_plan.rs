@@ -85,7 +85,7 @@ impl Compiler<'_> {
     }
 
     fn parent(&mut self, id: &str, parent: &str, path: &DocumentPath) -> Option<Subscription> {
-        let all = &self.document.subscriptions;
+        let all = self.entries.subscriptions;
         let add_ons = all.iter().filter(|other| other.parent.as_deref() == Some(parent)).count();
         let (fault, help) = match all.iter().find(|other| other.id == parent && other.plan.is_some()) {
             None => ("is not a plan subscription of this contract".to_owned(), "list it too, or correct the id"),
@@ -96,7 +96,7 @@ impl Compiler<'_> {
             Some(found) => {
                 self.work.steps(all.len() + EVENT_STEPS * found.changes.len());
                 // Its own problems are reported where it is listed.
-                return self.document.read_subscription(found);
+                return found.read(self.entries.root, all);
             }
         };
         self.problems.error(path, format!("subscription {id} is an add-on to '{parent:.128}', which {fault}"), help);
@@ -217,7 +217,7 @@ impl Compiler<'_> {
             );
             return self.problems.error(&path.key("plan"), message, help);
         };
-        if day < first.effective && self.document.root.as_str() != super::document::ANY_CUSTOMER {
+        if day < first.effective && self.entries.root.as_str() != super::document::ANY_CUSTOMER {
             let (day, first) = (day.date(), first.effective.date());
             let message =
                 format!("subscription {id} starts plan {plan} on {day}, but the plan is not available until {first}");
@@ -285,7 +285,7 @@ impl Compiler<'_> {
             return;
         }
         let priced = before.plan.skus.keys().chain(after.plan.skus.keys());
-        let mut meters = priced.filter_map(|sku| catalogue.series_of(*sku, &self.document.root));
+        let mut meters = priced.filter_map(|sku| catalogue.series_of(*sku, self.entries.root));
         if let Some(meter) = meters.find_map(|(meter, _)| Some(catalogue.meter(meter)).filter(|own| !own.tells_days()))
         {
             let message = format!(

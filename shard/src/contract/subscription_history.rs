@@ -3,9 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
-
-use super::document::{ContractDocument, SubscriptionDocument};
+use super::document::SubscriptionDocument;
 use super::subscription::Subscription;
 use super::timeline::{Phase, PhaseStatus, timeline};
 use crate::account::tree::Hierarchy;
@@ -54,13 +52,6 @@ pub struct SubscriptionSummary {
     pub parent: Option<Box<str>>,
 }
 
-/// The part of a contract that is read much faster than its clauses are compiled.
-#[derive(Deserialize)]
-struct Outline {
-    #[serde(default)]
-    subscriptions: Vec<SubscriptionDocument>,
-}
-
 impl<'c> SubscriptionHistory<'c> {
     /// The history of a subscription whose contract lasts `until` a cycle. `None` if it is not to a plan.
     pub fn new(
@@ -88,17 +79,14 @@ impl<'c> SubscriptionHistory<'c> {
         })
     }
 
-    /// The histories in a stored contract.
+    /// The histories of the `subscriptions` of a contract.
     pub(crate) fn all_in(
-        json: &[u8],
+        subscriptions: &[SubscriptionDocument],
         until: Option<CycleId>,
         hierarchy: &Hierarchy,
         catalogue: &'c Catalogue,
     ) -> Vec<Self> {
-        let subscriptions = serde_json::from_slice(json).map_or(Vec::new(), |outline: Outline| outline.subscriptions);
-        let empty = ContractDocument::empty(&hierarchy.root, hierarchy.first, hierarchy.first);
-        let document = ContractDocument { subscriptions, ..empty };
-        let compiled = document.subscriptions.iter().filter_map(|written| document.read_subscription(written));
+        let compiled = subscriptions.iter().filter_map(|written| written.read(&hierarchy.root, subscriptions));
         compiled.filter_map(|subscription| Self::new(&subscription, until, hierarchy, catalogue)).collect()
     }
 

@@ -77,17 +77,12 @@ impl Compiler<'_> {
     /// Warns of clauses, subscriptions and tax rates whose turn never comes, and of exclusive groups of one.
     pub(super) fn warn_of_unused(&mut self) {
         let (document, top) = (self.document, DocumentPath::top());
-        let ended = |from: CycleId| document.until.is_some_and(|until| until <= from);
+        self.warn_of_late_starts(&document.clauses);
 
-        // One pass finds late clauses and unreachable tax rates, and collects the exclusive groups.
+        // One pass finds unreachable tax rates, and collects the exclusive groups.
         let mut groups: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (index, clause) in document.clauses.iter().enumerate() {
             let path = top.key("clauses").index(index);
-            if let Some(from) = clause.heading().effective.filter(|from| ended(from.first())) {
-                let message =
-                    format!("clause {} never applies, because it starts ({from}) after the contract ends", clause.id());
-                self.problems.warning(&path.key("effective"), message, "start it earlier, or remove it");
-            }
             if let Some(group) = exclusive_group(clause) {
                 groups.entry(group).or_default().push(index);
             }
@@ -126,8 +121,21 @@ impl Compiler<'_> {
             );
             self.problems.warning(&top.key("clauses").index(members[0]).key("exclusive_group"), message, help);
         }
+    }
 
-        for (index, own) in document.subscriptions.iter().enumerate().filter(|(_, own)| ended(own.from.cycle())) {
+    /// Warns of the `clauses` and the subscriptions that start after the contract ends.
+    pub(super) fn warn_of_late_starts(&mut self, clauses: &[ClauseDocument]) {
+        let (Some(until), top) = (self.document.until, DocumentPath::top()) else { return };
+        let ended = |from: CycleId| until <= from;
+        for (index, clause) in clauses.iter().enumerate() {
+            let path = top.key("clauses").index(index);
+            if let Some(from) = clause.heading().effective.filter(|from| ended(from.first())) {
+                let message =
+                    format!("clause {} never applies, because it starts ({from}) after the contract ends", clause.id());
+                self.problems.warning(&path.key("effective"), message, "start it earlier, or remove it");
+            }
+        }
+        for (index, own) in self.entries.subscriptions.iter().enumerate().filter(|(_, own)| ended(own.from.cycle())) {
             let message = format!(
                 "subscription {} never applies, because it starts ({}) after the contract ends",
                 own.id, own.from

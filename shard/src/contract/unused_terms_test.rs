@@ -170,6 +170,8 @@ fn clauses_whose_turn_never_comes_are_told() {
         &[
             "clauses[2].effective: clause late never applies, because it starts (2027-01) after the contract ends; \
              start it earlier, or remove it",
+            "subscriptions[0].from: subscription s never applies, because it starts (2027-01-01T00:00:00Z) after the \
+             contract ends; start it earlier, or remove it",
             "clauses[3].rates[1]: tax rate reduced of clause vat never applies, because the earlier rate VAT matches \
              every charge and only the first matching rate is used; move the tax rate that has no `scope` to the end \
              of `rates`",
@@ -177,8 +179,6 @@ fn clauses_whose_turn_never_comes_are_told() {
              effect; did you mean 'rates'?",
             "clauses[0].exclusive_group: clause one is the only clause in exclusive group rates, so the group has no \
              effect; did you mean 'raets'?",
-            "subscriptions[0].from: subscription s never applies, because it starts (2027-01-01T00:00:00Z) after the \
-             contract ends; start it earlier, or remove it",
         ],
     );
 }

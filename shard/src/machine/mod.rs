@@ -31,6 +31,7 @@ pub mod simulate;
 pub mod state;
 pub mod takeover;
 pub mod totals;
+mod v3;
 
 #[cfg(test)]
 mod halted_test;

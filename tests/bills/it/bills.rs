@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use reckoner_bills::machine::{Machine, push_rows};
+use reckoner_bills::split::check_split;
 use reckoner_bills::table::{Cells, Tables};
 use reckoner_files::documents::{Document, check, join_plans, read_source};
 use reckoner_files::usage::UsageReader;
@@ -55,6 +56,7 @@ fn read_case(name: &str, tables: &Tables) -> Case {
             Document::Plan(plan) => panic!("{name}: plan {} has no catalogue", plan.name),
         }
     }
+    contract.iter().for_each(|contract| check_split(contract, None));
     Case {
         catalogue: catalogue.expect("a catalogue"),
         hierarchy: hierarchy.expect("a hierarchy"),

@@ -5,6 +5,7 @@ mod contract_years;
 mod costs;
 mod folds;
 mod histories;
+mod holdings;
 mod papers;
 mod plain_writer;
 mod plan_years;

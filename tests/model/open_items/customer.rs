@@ -199,7 +199,7 @@ impl Customer {
     pub fn contract_with(&mut self, clause: Value) -> Value {
         self.record(format!("contract with {clause}"));
         let mut contract: Value =
-            serde_json::from_slice(&self.view().contracts(&root()).unwrap().last().unwrap().document).unwrap();
+            serde_json::from_slice(&self.view().contracts(&root()).unwrap().last().unwrap().json()).unwrap();
         contract["clauses"][0] = clause;
         contract
     }
@@ -259,7 +259,7 @@ impl Customer {
 
     /// A bill as it is printed, under the newest contract.
     pub fn printed(&mut self, number: usize, catalogue: &Value) -> Invoice {
-        let contract = serde_json::from_slice(&self.view().contracts(&root()).unwrap().last().unwrap().document);
+        let contract = serde_json::from_slice(&self.view().contracts(&root()).unwrap().last().unwrap().json());
         let (seller, contract) = (Arc::new(Seller::of(read(catalogue))), Some(Arc::new(contract.unwrap())));
         Invoice { seller, contract, ..self.invoice(&self.documents[number - 1]) }
     }

@@ -20,6 +20,7 @@ use reckoner_shard::billing::body::bill::{LineKind, Source};
 use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::books::fee_shares::{fee_shares, has_dated_discount};
 use reckoner_shard::contract::document::ContractDocument;
+use reckoner_shard::contract::holdings::split::has_hash;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::amendment::AmendmentSearch;
@@ -262,6 +263,7 @@ fn contract(
         return Ok(known.clone());
     }
     let text = texts.iter().find(|(own, _)| *own == hash);
+    let text = text.or_else(|| texts.iter().find(|(_, json)| has_hash(json, &hash)));
     let text = text.ok_or_else(|| unreadable(format!("the cluster has no contract {}", hex(&hash))))?;
     let document = Arc::new(ContractDocument::from_json(&text.1).map_err(unreadable)?);
     Ok(known.entry(hash).or_insert(document).clone())

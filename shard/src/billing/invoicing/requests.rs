@@ -9,6 +9,7 @@ use crate::base::rules::Rules;
 use crate::base::time::CycleId;
 use crate::base::wide::power_of_ten;
 use crate::billing::body::bill::bill_number;
+use crate::contract::holdings::split::has_hash;
 
 impl Cycles {
     /// The run that an earlier copy of a request has started.
@@ -52,7 +53,7 @@ impl Cycles {
             _ => None,
         });
         let Some((run, known)) = found else { return Ok(None) };
-        let is_used = |json: &Vec<u8>| run.inputs.contract.is_some_and(|(_, hash)| blake3::hash(json) == hash);
+        let is_used = |json: &Vec<u8>| run.inputs.contract.is_some_and(|(_, hash)| has_hash(json, &hash));
         if (&known.reason, known.latest_catalogue) == (&void.reason, void.latest_catalogue)
             && void.contract.as_ref().is_none_or(is_used)
         {

@@ -4,8 +4,8 @@ use crate::base::calendar::Calendar;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, CycleOrDay};
-use crate::contract::document::ContractDocument;
 use crate::contract::grants::TopUpDocument;
+use crate::contract::holdings::entries::Holdings;
 use crate::contract::past_grants::GrantKey;
 
 /// The newest top-ups keep entries of their own.
@@ -14,22 +14,21 @@ const RECENT_TOP_UPS: usize = 8;
 /// A proration credit can refill a credit for as long as a yearly fee runs.
 const EXPIRED_CYCLES_KEPT: u32 = 13;
 
-impl ContractDocument {
+impl Holdings {
     /// Ends a credit or a coupon before a cycle, and removes one that would have no cycle left. Returns its key, or
-    /// `None` if this version does not have it.
+    /// `None` if there is no such grant. The contract starts in the cycle `first`.
     pub(crate) fn end_grant(
         &mut self,
         id: &str,
-        end: CycleId,
+        (first, end): (CycleId, CycleId),
         calendar: &Calendar,
     ) -> Result<Option<GrantKey>, Refusal> {
         let Some(key) = self.granted(id).map(GrantKey::of_clause) else { return Ok(None) };
-        let clause = self.clauses.iter_mut().find(|clause| clause.id() == id);
-        let Some([effective, until]) = clause.and_then(|clause| clause.grant_dates_mut()) else {
+        let Some([effective, until]) = self.granted_mut(id).and_then(|clause| clause.grant_dates_mut()) else {
             let detail = format!("{id} is a prepayment; to undo a top-up, issue a credit note for its bill");
             return Err(Refusal::new(Reason::InvalidValue, detail));
         };
-        if end <= effective.map_or(self.effective, CycleOrDay::first) {
+        if end <= effective.map_or(first, CycleOrDay::first) {
             self.remove_grant(id);
         } else if until
             .is_none_or(|until| end < until.after() && until.day().is_none_or(|day| calendar.start(end) < day))
@@ -39,19 +38,12 @@ impl ContractDocument {
         Ok(Some(key))
     }
 
-    fn remove_grant(&mut self, id: &str) {
-        self.clauses.retain(|clause| clause.id() != id);
-        self.grants.clauses.retain(|granted| granted != id);
-        self.grants.durations.retain(|duration| duration.clause != id);
-        self.grants.invoiced.retain(|entry| entry.clause != id);
-    }
-
     /// Drops details that no cycle from `open` on depends on. Returns the keys of the grants concerned.
     pub(crate) fn shorten_grants(&mut self, open: CycleId) -> Vec<GrantKey> {
         self.grants.invoiced.retain(|entry| entry.cycle >= open);
         let is_old = |until: CycleOrDay| until.after().ordinal() + EXPIRED_CYCLES_KEPT <= open.ordinal();
         let expired = self.clauses.iter().filter(|clause| clause.heading().until.is_some_and(is_old));
-        let mut expired = Vec::from_iter(expired.filter_map(|clause| self.granted(clause.id())).cloned());
+        let mut expired = Vec::from_iter(expired.cloned());
         expired.retain_mut(|clause| clause.grant_dates_mut().is_some());
         expired.iter().for_each(|clause| self.remove_grant(clause.id()));
 

@@ -1,11 +1,12 @@
-//! Writes a subscription request into a contract document.
+//! Writes a subscription request into a customer's subscriptions.
 
 use super::request::SubscriptionRequest;
 use crate::base::calendar::Calendar;
+use crate::base::id::AccountId;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
 use crate::contract::document::SubscriptionStatus::{Cancelled, Reinstated};
-use crate::contract::document::{ChangeDocument, ContractDocument, SubscriptionDocument};
+use crate::contract::document::{ChangeDocument, SubscriptionDocument};
 use crate::contract::subscription::{SubscribedItem, Subscription};
 use crate::contract::timeline::{Phase, first_difference, timeline};
 use crate::pricing::catalogue::Catalogue;
@@ -14,12 +15,12 @@ use crate::pricing::catalogue::Catalogue;
 const DAILY_CHANGES_KEPT: usize = 8;
 
 impl SubscriptionRequest {
-    /// The subscriptions of a contract that the request names, with their parents and their add-ons.
-    pub(crate) fn related(&self, contract: &ContractDocument) -> Vec<SubscriptionDocument> {
+    /// Those of `all` subscriptions that the request names, with their parents and their add-ons.
+    pub(crate) fn related(&self, all: &[SubscriptionDocument]) -> Vec<SubscriptionDocument> {
         let parent = if let SubscriptionRequest::Start(new) = self { new.parent.as_deref() } else { None };
         let is_named =
             |known: &&SubscriptionDocument| parent.into_iter().chain([self.target().0]).any(|id| known.is_called(id));
-        let named = Vec::from_iter(contract.subscriptions.iter().filter(is_named));
+        let named = Vec::from_iter(all.iter().filter(is_named));
         let is_related = |known: &&SubscriptionDocument| {
             named.iter().any(|other| {
                 other.id == known.id
@@ -27,13 +28,14 @@ impl SubscriptionRequest {
                     || known.parent.as_ref() == Some(&other.id)
             })
         };
-        contract.subscriptions.iter().filter(is_related).cloned().collect()
+        all.iter().filter(is_related).cloned().collect()
     }
 }
 
 /// Edits the plan subscriptions of one contract version.
 pub(crate) struct SubscriptionEditor<'a, 'c> {
-    pub document: &'a mut ContractDocument,
+    pub root: &'a AccountId,
+    pub subscriptions: &'a mut Vec<SubscriptionDocument>,
     pub catalogue: &'c Catalogue,
     pub calendar: &'a Calendar,
 }
@@ -42,7 +44,7 @@ impl<'c> SubscriptionEditor<'_, 'c> {
     /// Returns the position of the subscription concerned.
     pub fn apply(&mut self, request: &SubscriptionRequest) -> Result<usize, Refusal> {
         let (name, day) = request.target();
-        let all = &self.document.subscriptions;
+        let all = &*self.subscriptions;
         let mut named = Vec::from_iter((0..all.len()).filter(|at| all[*at].is_called(name)));
         named.sort_by_key(|at| all[*at].from);
         if let SubscriptionRequest::Start(new) = request {
@@ -57,7 +59,7 @@ impl<'c> SubscriptionEditor<'_, 'c> {
             let detail = format!(
                 "customer '{}' has no plan subscription with the id '{name:.128}'; start one, or set `id` to one of \
                  the customer's subscriptions",
-                self.document.root
+                self.root
             );
             return Err(Refusal::new(Reason::NotFound, detail));
         };
@@ -73,7 +75,7 @@ impl<'c> SubscriptionEditor<'_, 'c> {
             }
             _ => self.end(at, day)?,
         }
-        match restart.filter(|restart| *restart < self.end_of(&self.document.subscriptions[at])) {
+        match restart.filter(|restart| *restart < self.end_of(&self.subscriptions[at])) {
             Some(restart) => Err(conflict(format!(
                 "subscription {name} starts again on {0}, so it cannot run past that day; date the change {0} or later",
                 restart.date()
@@ -84,7 +86,7 @@ impl<'c> SubscriptionEditor<'_, 'c> {
 
     /// The phases of a subscription. An invalid one has none.
     pub fn phases(&self, subscription: &SubscriptionDocument) -> Vec<Phase<'c>> {
-        match self.document.read_subscription(subscription) {
+        match subscription.read(self.root, self.subscriptions) {
             Some(Subscription { what: SubscribedItem::Plan(plan), span, .. }) => {
                 timeline(&plan, &span, self.catalogue, self.calendar)
             }
@@ -99,13 +101,13 @@ impl<'c> SubscriptionEditor<'_, 'c> {
 
     /// The subscription that calls know by a `name`, and that runs on a day.
     fn running(&self, name: &str, day: Timestamp) -> Result<&SubscriptionDocument, Refusal> {
-        let mut named = self.document.subscriptions.iter().filter(|known| known.is_called(name));
+        let mut named = self.subscriptions.iter().filter(|known| known.is_called(name));
         let found = named.find(|known| known.from <= day && day < self.end_of(known));
         found.ok_or_else(|| {
             let detail = format!(
                 "customer '{}' has no subscription '{name:.128}' that runs on {}; check `parent`, or start that \
                  subscription before its add-on",
-                self.document.root,
+                self.root,
                 day.date()
             );
             Refusal::new(Reason::NotFound, detail)
@@ -128,7 +130,7 @@ impl<'c> SubscriptionEditor<'_, 'c> {
 
     /// `named` are the subscriptions that already have the id, oldest first.
     fn start(&mut self, new: &SubscriptionDocument, named: &[usize]) -> Result<usize, Refusal> {
-        let all = &self.document.subscriptions;
+        let all = &*self.subscriptions;
         let Some(&latest) = named.last() else { return Ok(self.push(new.clone())) };
         let is_repeated = |at: &&usize| {
             let known = &all[**at];
@@ -158,12 +160,12 @@ impl<'c> SubscriptionEditor<'_, 'c> {
             return Err(conflict(format!(
                 "customer '{}' is already subscribed to plan {plan}, from {}; to switch plans, change that \
                  subscription; to add a second plan, start it with an `id` other than '{}'",
-                self.document.root,
+                self.root,
                 known.from.date(),
                 new.id
             )));
         }
-        let account = known.account.as_ref().or(known.payer.as_ref()).unwrap_or(&self.document.root);
+        let account = known.account.as_ref().or(known.payer.as_ref()).unwrap_or(self.root);
         if new.account.as_ref().is_some_and(|new| new != account)
             || new.at_once && !known.at_once
             || new.parent.is_some() && new.parent != known.parent
@@ -176,18 +178,18 @@ impl<'c> SubscriptionEditor<'_, 'c> {
                 end.date()
             )));
         }
-        self.document.subscriptions[latest].to = None;
+        self.subscriptions[latest].to = None;
         self.change(latest, &reinstatement(new));
         Ok(latest)
     }
 
     fn push(&mut self, subscription: SubscriptionDocument) -> usize {
-        self.document.subscriptions.push(subscription);
-        self.document.subscriptions.len() - 1
+        self.subscriptions.push(subscription);
+        self.subscriptions.len() - 1
     }
 
     fn change(&mut self, at: usize, change: &ChangeDocument) {
-        let changes = &mut self.document.subscriptions[at].changes;
+        let changes = &mut self.subscriptions[at].changes;
         let position = changes.partition_point(|known| known.from <= change.from);
         let is_busy_day = position >= DAILY_CHANGES_KEPT && changes[position - DAILY_CHANGES_KEPT].from == change.from;
         if is_busy_day && overrides(change, &changes[position - 1]) {
@@ -199,13 +201,13 @@ impl<'c> SubscriptionEditor<'_, 'c> {
         // Changes that were scheduled for after the end must not block a cancellation.
         if change.status == Some(Cancelled) && position + 1 < changes.len() {
             let scheduled = changes.split_off(position + 1);
-            let end = self.end_of(&self.document.subscriptions[at]);
-            self.document.subscriptions[at].changes.extend(scheduled.into_iter().filter(|later| later.from < end));
+            let end = self.end_of(&self.subscriptions[at]);
+            self.subscriptions[at].changes.extend(scheduled.into_iter().filter(|later| later.from < end));
         }
     }
 
     fn end(&mut self, at: usize, day: Timestamp) -> Result<(), Refusal> {
-        let subscription = &mut self.document.subscriptions[at];
+        let subscription = &mut self.subscriptions[at];
         if day <= subscription.from {
             let detail = format!(
                 "subscription {} starts on {} and must last at least one day; set --from to a later day to end the \

@@ -92,8 +92,7 @@ impl TermsSource<'_> {
     fn merge_contract(&self) -> Result<Option<(ContractDocument, TermsBasis)>, Refusal> {
         let own = self.applicable();
         let has_ended = own.and_then(|own| own.until).is_some_and(|until| until <= self.cycle);
-        let name = own.and_then(|own| own.extends.as_ref().or(self.basis.overrides.as_ref().and(own.name.as_ref())));
-        let contract = name.and_then(|name| contract_at(self.shared, name, self.cycle));
+        let contract = self.shared_contract();
         if !has_ended && contract.is_none() && tax_rates_at(self.shared, self.cycle).is_none() {
             return Ok(None);
         }
@@ -110,6 +109,25 @@ impl TermsSource<'_> {
             self.add_clauses(&mut document, shared, used.overrides.as_deref());
         }
         Ok(Some((if has_ended { self.taxes_of(document) } else { document }, used)))
+    }
+
+    /// The version of the shared contract that the customer's own follows.
+    fn shared_contract(&self) -> Option<&SharedTerms> {
+        let own = self.applicable()?;
+        let name = own.extends.as_ref().or(self.basis.overrides.as_ref().and(own.name.as_ref()))?;
+        contract_at(self.shared, name, self.cycle)
+    }
+
+    pub(crate) fn shared_clause_ids(&self) -> Result<BTreeSet<String>, Refusal> {
+        let read = |terms| SharedContractDocument::read(terms, self.customer.as_str());
+        let shared = self.shared_contract().map(read).transpose();
+        let shared = shared.map_err(|why| Refusal::new(Reason::InvalidDocument, why))?;
+        Ok(shared.iter().flat_map(|shared| &shared.clauses).map(|clause| clause.id().to_owned()).collect())
+    }
+
+    /// Whether the customer's own contract has started and not ended.
+    pub(crate) fn is_in_force(&self) -> bool {
+        self.applicable().is_some_and(|contract| contract.until.is_none_or(|until| self.cycle < until))
     }
 
     /// The customer's own contract, if any of its terms apply to the cycle.

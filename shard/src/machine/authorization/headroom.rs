@@ -114,7 +114,7 @@ impl Headroom {
         let RootRow { hierarchy, contracts, cycles, .. } = &self.basis.row;
         let counters = self.rated.as_ref().map_or(0, |rated| rated.counters.len() + rated.reserved.len());
         let rows = counters + hierarchy.accounts().len() + cycles.cut.len() + cycles.off_cycle.len();
-        4_096 + 256 * rows + contracts.iter().map(|version| 6 * version.document.len()).sum::<usize>()
+        4_096 + 256 * rows + contracts.iter().map(|version| 6 * version.bytes()).sum::<usize>()
     }
 
     pub(super) fn is_valid(&self, basis: &RatingBasis, now: Timestamp) -> bool {

@@ -8,7 +8,6 @@ use crate::contract::changes::request::ChangeRequest;
 use crate::contract::grant_request::GrantRequest;
 use crate::contract::terms::Mechanism;
 use crate::machine::command::Command;
-use crate::machine::customers::amendment::document_of;
 use crate::machine::invoicing::fold_source::FoldSource;
 use crate::machine::invoicing::wallets::Wallets;
 use crate::machine::query::View;
@@ -53,8 +52,8 @@ impl View {
     ) -> Result<Option<(Proposal, bool)>, Refusal> {
         let (root, cycle) = (&source.hierarchy.root, source.cycle);
         let row = self.root_row(root)?;
-        let top_ups =
-            row.contract_at(cycle).and_then(document_of).map(|terms| terms.grants.top_ups).unwrap_or_default();
+        let split = row.contract_at(cycle).map(|version| row.split_version(version)).transpose()?;
+        let top_ups = split.map(|(contract, _)| contract.holdings.grants.top_ups).unwrap_or_default();
         let wallets = Wallets::at(source, documents, self.stamp)
             .map_err(|error| Refusal::new(Reason::InvalidDocument, error.to_string()))?;
         let now = source.hierarchy.calendar.local(self.stamp);

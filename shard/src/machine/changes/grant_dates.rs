@@ -6,9 +6,11 @@ use crate::base::rules::Rules;
 use crate::base::time::{CycleId, CycleOrDay, DAY, Timestamp};
 use crate::billing::plans::paid_months::PaidFees;
 use crate::billing::plans::plan_terms::expand;
-use crate::contract::document::{ClauseDocument, ContractDocument};
+use crate::contract::document::ClauseDocument;
 use crate::contract::grant_request::{Benefit, ClauseGrant};
 use crate::contract::grants::DurationDocument;
+use crate::contract::holdings::entries::Holdings;
+use crate::contract::holdings::split::SplitContract;
 use crate::contract::terms::Contract;
 use crate::pricing::anchor::Anchor;
 use crate::pricing::catalogue::Catalogue;
@@ -24,8 +26,8 @@ pub(super) struct GrantDates<'a> {
 }
 
 impl GrantDates<'_> {
-    /// Dates the clause that a new `grant` has added to a document. It starts in the cycle `from` at the earliest.
-    pub fn place(&self, grant: &ClauseGrant, from: CycleId, document: &mut ContractDocument) -> Result<(), Refusal> {
+    /// Dates the clause that a new `grant` has added to a contract. It starts in the cycle `from` at the earliest.
+    pub fn place(&self, grant: &ClauseGrant, from: CycleId, split: &mut SplitContract) -> Result<(), Refusal> {
         let Some(months) = grant.months else { return Ok(()) };
         let (calendar, duration) =
             (&self.hierarchy.calendar, DurationDocument { clause: grant.id.clone(), from, months });
@@ -34,24 +36,27 @@ impl GrantDates<'_> {
             let today = today.filter(|day| calendar.cycle_of(*day) == from);
             Some((from, self.end(today.unwrap_or(calendar.start(from)), months)))
         } else {
-            let contract = self.expanded(document, from);
+            let contract = self.expanded(split, from);
             let fees = contract.as_ref().map(|contract| PaidFees::of(contract, self.catalogue, calendar));
             if let Some(fees) = fees.as_ref().filter(|_| grant.effective.is_none()) {
                 check_reaches_fee(fees, &duration)?;
             }
-            fees.zip(document.granted(&grant.id)).and_then(|(fees, clause)| self.of_coupon(clause, &duration, &fees))
+            fees.zip(split.holdings.granted(&grant.id))
+                .and_then(|(fees, clause)| self.of_coupon(clause, &duration, &fees))
         };
-        dates.into_iter().for_each(|dates| set_dates(document, &grant.id, dates));
-        document.grants.durations.push(duration);
+        dates.into_iter().for_each(|dates| set_dates(&mut split.holdings, &grant.id, dates));
+        split.holdings.grants.durations.push(duration);
         Ok(())
     }
 
     /// The new dates of the coupons whose first paid month a subscription change has moved. Cycles before `first` stay
     /// as they are, and so does a coupon that was ended or edited.
-    pub fn moved_coupons(&self, [before, after]: [&ContractDocument; 2], first: CycleId) -> Vec<(String, Dates)> {
-        let waiting = before.grants.durations.iter().filter_map(|duration| {
-            let clause =
-                before.granted(&duration.clause).filter(|clause| !matches!(clause, ClauseDocument::Credit(_)))?;
+    pub fn moved_coupons(&self, [before, after]: [&SplitContract; 2], first: CycleId) -> Vec<(String, Dates)> {
+        let waiting = before.holdings.grants.durations.iter().filter_map(|duration| {
+            let clause = before
+                .holdings
+                .granted(&duration.clause)
+                .filter(|clause| !matches!(clause, ClauseDocument::Credit(_)))?;
             let Some(CycleOrDay::Cycle(effective)) = clause.heading().effective else { return None };
             (effective >= first).then_some((duration, clause, (effective, clause.heading().until?)))
         });
@@ -59,7 +64,7 @@ impl GrantDates<'_> {
         if waiting.is_empty() {
             return Vec::new();
         }
-        let [Some(before), Some(after)] = [before, after].map(|document| self.expanded(document, first)) else {
+        let [Some(before), Some(after)] = [before, after].map(|split| self.expanded(split, first)) else {
             return Vec::new();
         };
         let [before, after] =
@@ -107,17 +112,16 @@ impl GrantDates<'_> {
         }
     }
 
-    /// `None` for an invalid document, which the change is rejected for later.
-    fn expanded(&self, document: &ContractDocument, cycle: CycleId) -> Option<Contract> {
-        let contract = Contract::read_terms(document).ok()?;
+    /// `None` for invalid holdings, which the change is rejected for later.
+    fn expanded(&self, split: &SplitContract, cycle: CycleId) -> Option<Contract> {
+        let contract = split.terms(Default::default(), None).ok()?;
         let expanded = expand(&contract, self.catalogue, self.hierarchy, (cycle, self.rules));
         Some(expanded.map_or(contract, |(expanded, _)| expanded))
     }
 }
 
-pub(super) fn set_dates(document: &mut ContractDocument, id: &str, (first, end): Dates) {
-    let clause = document.clauses.iter_mut().find(|clause| clause.id() == id);
-    if let Some([effective, until]) = clause.and_then(ClauseDocument::grant_dates_mut) {
+pub(super) fn set_dates(holdings: &mut Holdings, id: &str, (first, end): Dates) {
+    if let Some([effective, until]) = holdings.granted_mut(id).and_then(ClauseDocument::grant_dates_mut) {
         (*effective, *until) = (Some(CycleOrDay::Cycle(first)), Some(end));
     }
 }

@@ -194,7 +194,7 @@ fn an_old_export_of_the_contract_does_not_repeat_merged_top_ups() {
     let (mut store, mut exports) = (TestBillStore::new(None), Vec::new());
     for number in 0..40 {
         buy(&mut store, &format!("order-{number}"), "2");
-        exports.push(store.shard.state.view().contracts(&account("acme")).unwrap().last().unwrap().document.to_vec());
+        exports.push(store.shard.state.view().contracts(&account("acme")).unwrap().last().unwrap().json().into_owned());
     }
     for document in exports {
         assert_eq!(store.shard.ok(Command::PutContract { document, job: String::new() }), Done::Unchanged);

@@ -1,8 +1,9 @@
 //! Checks a change against a view of the customer, and turns it into a command.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
-use super::revision::{Draft, Reviser, Revision, newest_catalogue, open_bills, without_paths};
+use super::revision::{Draft, Reviser, Revision, newest_catalogue, open_bills};
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::Money;
 use crate::base::problem::Problem;
@@ -16,11 +17,11 @@ use crate::billing::plans::missed_fees::missed_fee;
 use crate::books::day::Day;
 use crate::books::payer::Purchase;
 use crate::contract::changes::request::{ChangeRequest, Conditions, CustomerChange, GrantSummary, SubscriptionRequest};
-use crate::contract::document::{ChangeDocument, ContractDocument};
+use crate::contract::document::ChangeDocument;
 use crate::contract::grant_request::GrantRequest;
 use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::machine::command::Command;
-use crate::machine::customers::amendment::{NO_CONTRACT, course, document_of};
+use crate::machine::customers::amendment::{NO_CONTRACT, course};
 use crate::machine::customers::timing_warnings::{first_paid_cycle, other_months, still_cancelled, warning};
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, ContractVersion, RootRow, governing};
@@ -95,7 +96,7 @@ impl View {
     #[doc(hidden)]
     pub fn change_size(&self, root: &AccountId) -> usize {
         self.root_row(root).map_or(0, |row| {
-            let bytes: usize = row.versions_from(row.cycles.open).iter().map(|version| version.document.len()).sum();
+            let bytes: usize = row.versions_from(row.cycles.open).iter().map(|version| version.bytes()).sum();
             row.hierarchy.accounts().len() + row.series as usize + bytes / CONTRACT_ITEM_BYTES
         })
     }
@@ -114,7 +115,8 @@ impl View {
     pub fn first_charge(&self, root: &AccountId, id: &str, blobs: &dyn Blobs) -> Result<CycleId, Refusal> {
         let row = self.root_row(root)?;
         let newest = row.contracts.last();
-        if let Some(first) = newest.and_then(|version| document_of(version)?.granted(id)?.heading().effective) {
+        let split = newest.map(|version| row.split_version(version)).transpose()?;
+        if let Some(first) = split.and_then(|(contract, _)| contract.holdings.granted(id)?.heading().effective) {
             return Ok(first.first());
         }
         let catalogue = newest_catalogue(&self.catalogue_lookup(&row, blobs))?;
@@ -152,8 +154,8 @@ impl Proposal {
     }
 
     /// The canonical contract of the change's cycle, after the change.
-    pub fn document(&self) -> &[u8] {
-        &self.revision.versions[0].0.document
+    pub fn document(&self) -> Cow<'_, [u8]> {
+        self.revision.versions[0].0.json()
     }
 
     /// The newest contract version that has the subscription concerned, after the change.
@@ -214,17 +216,12 @@ impl Proposal {
 
     /// Only the warnings that the change causes are reported.
     fn find_warnings(&self, row: &RootRow, catalogue: &Catalogue) -> Vec<Problem> {
-        let (Draft { before, after, warnings, .. }, contract) =
-            (&self.revision.drafts[0], &*self.revision.versions[0].1);
-        let check = |document: &ContractDocument| without_paths(document.check(Some(catalogue), Some(&row.hierarchy)));
-        let mut warnings = match self.change.request {
-            ChangeRequest::Grant(GrantRequest::TopUp { .. }) => Vec::new(),
-            // The further checks concern only clauses.
-            ChangeRequest::Subscription(_) => without_paths(warnings.clone()),
-            _ => check(after),
-        };
+        let (Draft { before, warnings, .. }, contract) = (&self.revision.drafts[0], &*self.revision.versions[0].1);
+        let is_top_up = matches!(self.change.request, ChangeRequest::Grant(GrantRequest::TopUp { .. }));
+        let mut warnings = if is_top_up { Vec::new() } else { warnings.clone() };
         if !warnings.is_empty() {
-            let known = check(before);
+            let checked = before.check(contract.hash, (catalogue, &row.hierarchy), &Work::checking(CHECK_STEPS_MAX));
+            let known = checked.map(|(_, problems)| Problem::without_paths(problems)).unwrap_or_default();
             warnings.retain(|problem| !known.contains(problem));
         }
 
@@ -233,7 +230,7 @@ impl Proposal {
             ChangeRequest::Subscription(request) => {
                 let new = course(Some(contract), id, catalogue, row).1;
                 warnings.extend(other_months(&[], &new, terms).and_then(|_| {
-                    let old = course(Contract::read_terms(before).ok().as_ref(), id, catalogue, row).1;
+                    let old = course(before.terms(contract.hash, None).ok().as_ref(), id, catalogue, row).1;
                     other_months(&old, &new, terms)
                 }));
                 match request {
@@ -257,8 +254,8 @@ impl Proposal {
 
     fn dropped_change(&self) -> Option<Problem> {
         let (Draft { before, after, .. }, id) = (self.revision.drafts.last()?, self.subject());
-        let [was, is] = [before, after].map(|document| {
-            Some(document.subscriptions.iter().find(|subscription| subscription.id == id)?.changes.last()?.from)
+        let [was, is] = [before, after].map(|split| {
+            Some(split.holdings.subscriptions.iter().find(|subscription| subscription.id == id)?.changes.last()?.from)
         });
         let day = was.filter(|_| was > is)?.date();
         let message = format!("subscription {id} now ends before its change on {day}, so that change is dropped");

@@ -1,4 +1,4 @@
-//! Computes the contract versions that a change gives a customer. A change applies to the version that governs its
+//! Computes the holdings that a change gives a customer. A change applies to the version that governs its
 //! cycle and to every scheduled version. The node's preview and the state machine both use this one function.
 
 use std::sync::Arc;
@@ -6,6 +6,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::grant_dates::{GrantDates, set_dates};
+use crate::account::tree::Hierarchy;
 use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::rules::{Feature, Rules, supports};
@@ -13,31 +14,66 @@ use crate::base::time::{CycleId, CycleOrDay, Timestamp};
 use crate::base::work::Work;
 use crate::billing::invoicing::cycle::Cycles;
 use crate::billing::invoicing::kind::Cause;
+use crate::contract::agreement::accept_offer;
 use crate::contract::changes::request::{ChangeRequest, Conditions, CustomerChange, GrantSummary, SubscriptionRequest};
 use crate::contract::changes::subscription_edits::SubscriptionEditor;
-use crate::contract::compile::compile;
 use crate::contract::document::{ContractDocument, SubscriptionDocument, SubscriptionStatus};
 use crate::contract::grant_request::GrantRequest;
+use crate::contract::holdings::split::{SplitContract, split_hash};
 use crate::contract::past_grants::GrantKey;
 use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::contract::timeline::first_difference;
-use crate::machine::customers::amendment::{CatalogueOf, check_offered, check_size, document_of};
+use crate::machine::customers::amendment::{CatalogueOf, check_offered, check_size};
+use crate::machine::customers::contract_version::SplitContent;
 use crate::machine::customers::etags::mismatch;
 use crate::machine::customers::versions::check_balances;
-use crate::machine::state::{ContractVersion, RootRow};
+use crate::machine::state::{CONTRACT_BYTES_MAX, ContractVersion, RootRow};
+use crate::machine::v3::whole_contract::whole_version;
 use crate::pricing::catalogue::Catalogue;
 
 /// A customer with fewer balances and clauses is far from the limit on balances.
 const BALANCES_UNCHECKED: usize = 100;
 
+/// The JSON of holdings is at most this many times as long as their stored form.
+const JSON_FACTOR: usize = 8;
+
 /// One contract version before and after a change.
 pub(super) struct Draft {
     /// The first cycle that the changed version governs.
     effective: CycleId,
-    pub before: ContractDocument,
-    pub after: ContractDocument,
-    /// From compiling `after`.
+    pub before: SplitContract,
+    pub after: SplitContract,
+    /// As [`SplitContent::overrides`].
+    overrides: Option<Vec<String>>,
+    /// From checking `after`.
     pub warnings: Vec<Problem>,
+}
+
+impl Draft {
+    /// The version after the change, and its compiled form. It is checked only `against` a catalogue and a hierarchy.
+    fn version(
+        &mut self,
+        against: Option<(&Catalogue, &Hierarchy)>,
+        work: &Work,
+    ) -> Result<(ContractVersion, Contract), Refusal> {
+        let (after, holdings) = (&self.after, self.after.holdings.encode());
+        let hash = split_hash(&after.base.hash, &holdings);
+        let contract = match against {
+            None => after.terms(hash, None)?,
+            Some(against) => {
+                // Users must be able to apply the whole contract again.
+                if after.base.json.len() + JSON_FACTOR * holdings.len() > CONTRACT_BYTES_MAX {
+                    check_size(&after.view().canonical())?;
+                }
+                let (contract, problems) = after.check(hash, against, work)?;
+                self.warnings = Problem::without_paths(problems);
+                contract.ok_or_else(|| refusal_of(&self.warnings))?
+            }
+        };
+        let split =
+            SplitContent { contract: after.clone(), holdings: holdings.into(), overrides: self.overrides.clone() };
+        Ok((ContractVersion::amendment(self.effective, split, &contract), contract))
+    }
 }
 
 /// The result of a change.
@@ -64,7 +100,8 @@ impl Revision {
         (cycle, rules): (CycleId, Rules),
         catalogue: &Catalogue,
     ) -> Result<Arc<Contract>, Refusal> {
-        row.terms_of((&self.drafts[0].after, &self.versions[0].1), (cycle, rules), catalogue)
+        let ((version, unmerged), address) = (&self.versions[0], row.address_in(cycle, rules, &catalogue.shared));
+        Ok(row.merged_contract(cycle, (Some(version), &address), catalogue)?.map_or_else(|| unmerged.clone(), Arc::new))
     }
 
     /// The clause of a grant after the change, unless it was removed.
@@ -102,7 +139,7 @@ impl Reviser<'_> {
     pub fn revise(&self, work: &Work) -> Result<Revision, Refusal> {
         let (row, catalogue) = (self.row, newest_catalogue(self.catalogue_of)?);
         let mut revision = Revision { drafts: self.drafts()?, ..Revision::default() };
-        revision.conditions = self.check_conditions(&revision.drafts[0].before)?;
+        revision.conditions = self.check_conditions(&revision.drafts[0].before.holdings.subscriptions)?;
         match &self.change.request {
             ChangeRequest::Subscription(request) => self.change_subscription(request, &catalogue, &mut revision)?,
             ChangeRequest::Grant(request) => self.grant(request, &catalogue, &mut revision)?,
@@ -112,29 +149,22 @@ impl Reviser<'_> {
             ChangeRequest::Agreement { service } => self.accept_offer(service, &mut revision)?,
         }
 
-        for Draft { effective, before, after, warnings } in &mut revision.drafts {
-            let has_new_clause = after.clauses.len() > before.clauses.len();
-            if after != before && supports(self.machine, Feature::CustomerChanges) {
-                revision.past_grants.extend(after.shorten_grants(row.cycles.open));
+        // No limit and no newer catalogue may keep a customer from leaving.
+        let is_leaving = self.only_ends() && revision.effective.is_some();
+        let against = (!is_leaving).then_some((&*catalogue, &*row.hierarchy));
+        for draft in &mut revision.drafts {
+            let has_new_clause = draft.after.holdings.clauses.len() > draft.before.holdings.clauses.len();
+            if draft.after != draft.before && supports(self.machine, Feature::CustomerChanges) {
+                revision.past_grants.extend(draft.after.holdings.shorten_grants(row.cycles.open));
             }
-            let json = after.canonical();
-            let contract = match self.only_ends() && revision.effective.is_some() {
-                // No limit and no newer catalogue may keep a customer from leaving.
-                true => Contract::read_terms(after),
-                false => {
-                    check_size(&json)?;
-                    let (contract, problems) = compile(after, Some(&catalogue), Some(&row.hierarchy), work);
-                    *warnings = problems.clone();
-                    contract.ok_or(problems)
-                }
+            let (version, contract) = match supports(self.machine, Feature::Holdings) {
+                true => draft.version(against, work)?,
+                false => whole_version((&draft.after, draft.effective), against, work)?,
             };
-            let contract = contract.map_err(|problems| refusal_of(&without_paths(problems)))?;
             let balances = row.cycles.balances.len() + contract.clauses.len() * row.hierarchy.payers().len();
             if has_new_clause && balances > BALANCES_UNCHECKED {
                 check_balances(row, row.hierarchy.payers(), Some(&contract))?;
             }
-            let version = ContractVersion { is_amendment: true, ..ContractVersion::new(*effective, &json, &contract) };
-            let contract = Contract { hash: version.hash, ..contract };
             revision.versions.push((version, Arc::new(contract)));
         }
         Ok(revision)
@@ -163,29 +193,30 @@ impl Reviser<'_> {
     fn drafts(&self) -> Result<Vec<Draft>, Refusal> {
         let (row, open) = (self.row, self.row.cycles.open);
         let first = self.first_cycle().max(open);
-        let draft = |effective: CycleId, before: ContractDocument| Draft {
+        let draft = |effective: CycleId, (before, overrides): (SplitContract, _)| Draft {
             effective: effective.max(open),
             after: before.clone(),
             warnings: Vec::new(),
             before,
+            overrides,
         };
         let mut drafts = Vec::new();
         if row.contracts.first().is_none_or(|oldest| oldest.effective > first) {
-            drafts.push(draft(open, ContractDocument::empty(&row.hierarchy.root, open, row.cycles.first)));
+            let empty = ContractDocument::empty(&row.hierarchy.root, open, row.cycles.first);
+            drafts.push(draft(open, (SplitContract::of(empty), None)));
         }
         for version in row.versions_from(first) {
-            let unreadable = || Refusal::new(Reason::InvalidDocument, "a stored contract version cannot be read");
-            drafts.push(draft(version.effective, document_of(version).ok_or_else(unreadable)?));
+            drafts.push(draft(version.effective, row.split_version(version)?));
         }
         Ok(drafts)
     }
 
     /// Returns the conditions that a change of this kind would get now.
-    fn check_conditions(&self, governing: &ContractDocument) -> Result<Conditions, Refusal> {
+    fn check_conditions(&self, subscriptions: &[SubscriptionDocument]) -> Result<Conditions, Refusal> {
         let (row, expected) = (self.row, self.change.conditions);
         let contract = Some(row.contracts.last().map_or(0, |newest| xxh3_64(&newest.hash)));
         let current = if let ChangeRequest::Subscription(request) = &self.change.request {
-            let named = governing.subscriptions.iter().filter(|known| known.is_called(request.target().0));
+            let named = subscriptions.iter().filter(|known| known.is_called(request.target().0));
             let json = serde_json::to_vec(&Vec::from_iter(named)).expect("a subscription serializes");
             Conditions { open_bills: None, subscription: Some(xxh3_64(&json)), contract }
         } else {
@@ -210,21 +241,26 @@ impl Reviser<'_> {
         for (position, Draft { effective, before, after, .. }) in revision.drafts.iter_mut().enumerate() {
             // A subscription ends with its contract, unless the next one lists it.
             let is_listed = |earlier: &SubscriptionDocument| {
-                before.subscriptions.iter().any(|listed| (&listed.id, listed.from) == (&earlier.id, earlier.from))
+                before
+                    .holdings
+                    .subscriptions
+                    .iter()
+                    .any(|listed| (&listed.id, listed.from) == (&earlier.id, earlier.from))
             };
             if contract_end.is_some_and(|end| end <= *effective) && !named.iter().any(is_listed) {
                 break;
             }
-            contract_end = before.until;
+            contract_end = before.base.document.until;
 
             // A scheduled version may omit a subscription that would have ended by then.
-            named.retain(|earlier| before.subscriptions.iter().all(|listed| listed.id != earlier.id));
-            after.subscriptions.append(&mut named);
-            named = request.related(after);
+            named.retain(|earlier| before.holdings.subscriptions.iter().all(|listed| listed.id != earlier.id));
+            let (root, subscriptions) = (&after.holdings.root, &mut after.holdings.subscriptions);
+            subscriptions.append(&mut named);
+            named = request.related(subscriptions);
 
-            let mut editor = SubscriptionEditor { document: after, catalogue, calendar };
+            let mut editor = SubscriptionEditor { root, subscriptions, catalogue, calendar };
             let at = editor.apply(request)?;
-            let changed = &editor.document.subscriptions[at];
+            let changed = &editor.subscriptions[at];
             let phases = named.iter().find(|known| known.id == changed.id).map(|known| editor.phases(known));
             let differs = first_difference(&phases.unwrap_or_default(), &editor.phases(changed));
             revision.effective = revision.effective.into_iter().chain(differs).min();
@@ -236,8 +272,9 @@ impl Reviser<'_> {
 
         let Draft { effective, before, after, .. } = &revision.drafts[0];
         for (id, dates) in self.grant_dates(catalogue).moved_coupons([before, after], *effective) {
-            let dated = revision.drafts.iter_mut().filter(|draft| draft.after.grants.duration(&id).is_some());
-            dated.for_each(|draft| set_dates(&mut draft.after, &id, dates));
+            let all = revision.drafts.iter_mut().map(|draft| &mut draft.after.holdings);
+            all.filter(|holdings| holdings.grants.duration(&id).is_some())
+                .for_each(|dated| set_dates(dated, &id, dates));
         }
 
         let plan = match request {
@@ -254,17 +291,18 @@ impl Reviser<'_> {
         let (draft, scheduled) = revision.drafts.split_first_mut().expect("there is always a draft");
 
         // A grant with the id of a shared clause would replace that clause.
-        let merged = row.with_shared_clauses(&draft.before, first.max(draft.effective), catalogue)?;
-        let terms = merged.as_ref().unwrap_or(&draft.before);
+        let before = (&draft.before, draft.overrides.as_deref());
+        let shared = &row.shared_clause_ids(before, first.max(draft.effective), catalogue)?;
         let services = &catalogue.sign_up.prepaid_services;
-        revision.subject = request.add_to(&mut draft.after, (terms, &row.past_grants), services, self.change.cycle)?;
+        revision.subject = request.add_to(&mut draft.after, (shared, &row.past_grants), services, self.change.cycle)?;
         let id = revision.subject.as_str();
         if draft.after == draft.before {
             return Ok(());
         }
         let start = *revision.effective.insert(row.hierarchy.calendar.start(first));
         self.check_date(&draft.before, &format!("the grant cannot start in {first}"), start)?;
-        if draft.after.clauses.len() > draft.before.clauses.len() && cycles.balances.keys().any(|key| *key.of == *id) {
+        let is_new = draft.after.holdings.clauses.len() > draft.before.holdings.clauses.len();
+        if is_new && cycles.balances.keys().any(|key| *key.of == *id) {
             let detail = format!("an earlier clause with the id {id} has left a balance; use a different id");
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
@@ -276,10 +314,10 @@ impl Reviser<'_> {
         }
 
         let (grant, invoiced) = ((id, self.change.top_up().map(|(id, _)| id)), &self.change.invoiced);
-        draft.after.grants.record_invoiced(grant, invoiced, cycles.open);
+        draft.after.holdings.grants.record_invoiced(grant, invoiced, cycles.open);
         for later in scheduled {
-            if request.carry_to(&mut later.after, (&draft.after, id))? {
-                later.after.grants.record_invoiced(grant, invoiced, cycles.open);
+            if request.carry_to(&mut later.after, (&draft.after.holdings, id))? {
+                later.after.holdings.grants.record_invoiced(grant, invoiced, cycles.open);
             }
         }
         Ok(())
@@ -293,7 +331,8 @@ impl Reviser<'_> {
         let row = self.row;
         revision.subject = id.to_owned();
         for draft in &mut revision.drafts {
-            revision.past_grants.extend(draft.after.end_grant(id, until, &row.hierarchy.calendar)?);
+            let cycles = (draft.after.base.document.effective, until);
+            revision.past_grants.extend(draft.after.holdings.end_grant(id, cycles, &row.hierarchy.calendar)?);
         }
         if revision.past_grants.is_empty() && !row.past_grants.has_clause(id) {
             let detail = format!(
@@ -330,7 +369,9 @@ impl Reviser<'_> {
 
     fn accept_offer(&self, service: &str, revision: &mut Revision) -> Result<(), Refusal> {
         revision.subject = service.to_owned();
-        revision.drafts.iter_mut().for_each(|draft| draft.after.accept_offer(service));
+        for holdings in revision.drafts.iter_mut().map(|draft| &mut draft.after.holdings) {
+            accept_offer(&mut holdings.agreements, &mut holdings.grants.agreements, service);
+        }
         if revision.drafts.iter().all(|draft| draft.after == draft.before) {
             return Ok(());
         }
@@ -339,7 +380,7 @@ impl Reviser<'_> {
     }
 
     /// A change starts in an open cycle, before the customer and its contract end.
-    fn check_date(&self, contract: &ContractDocument, problem: &str, day: Timestamp) -> Result<(), Refusal> {
+    fn check_date(&self, contract: &SplitContract, problem: &str, day: Timestamp) -> Result<(), Refusal> {
         let (hierarchy, open, cycle) = (&self.row.hierarchy, self.row.cycles.open, self.first_cycle());
         let is_grant = matches!(self.change.request, ChangeRequest::Grant(_));
         hierarchy.check_before_end(if is_grant { "the grant" } else { "the change" }, day)?;
@@ -353,7 +394,7 @@ impl Reviser<'_> {
                 format!("{problem}, because {cycle} is not open; {next}"),
             ));
         }
-        contract.until.filter(|until| *until <= cycle).map_or(Ok(()), |until| {
+        contract.base.document.until.filter(|until| *until <= cycle).map_or(Ok(()), |until| {
             let root = &hierarchy.root;
             let detail =
                 format!("the contract of customer '{root}' ends before cycle {until}; apply a new contract first");
@@ -374,9 +415,4 @@ pub(super) fn open_bills(cycles: &Cycles) -> u64 {
     let runs = cycles.off_cycle.iter().map(|bills| &bills.run).filter(|run| run.cause != Cause::TopUp);
     let runs = runs.chain(&cycles.run).filter(|run| run.cycle >= cycles.open).count();
     xxh3_64(format!("{}/{}/{runs}", cycles.open, cycles.ends_on.map_or(0, |day| day.0)).as_bytes())
-}
-
-/// The sender of a request has no document in which to look a path up.
-pub(super) fn without_paths(problems: Vec<Problem>) -> Vec<Problem> {
-    problems.into_iter().map(|problem| Problem { path: Vec::new(), ..problem }).collect()
 }

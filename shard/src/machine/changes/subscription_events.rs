@@ -84,16 +84,19 @@ impl RootRow {
 
     /// Most customers without plans are recognised without reading their contracts.
     fn has_plans(&self) -> bool {
-        self.contracts
-            .iter()
-            .any(|version| str::from_utf8(&version.document).is_ok_and(|json| json.contains(r#""plan":""#)))
+        self.contracts.iter().any(|version| version.may_have_plans())
     }
 
     /// The subscriptions of the contract versions from a day on, by start. The newest version of each counts.
     fn histories<'c>(&self, catalogue: &'c Catalogue, day: Timestamp) -> Vec<SubscriptionHistory<'c>> {
         let mut histories = Vec::new();
         for version in self.versions_from(self.hierarchy.calendar.cycle_of(day)).into_iter().rev() {
-            histories.extend(SubscriptionHistory::all_in(&version.document, version.until, &self.hierarchy, catalogue));
+            histories.extend(SubscriptionHistory::all_in(
+                &version.subscriptions(),
+                version.until,
+                &self.hierarchy,
+                catalogue,
+            ));
         }
         histories.sort_by(|one, other| one.id.cmp(&other.id));
         histories.dedup_by(|later, first| later.id == first.id);

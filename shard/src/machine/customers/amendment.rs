@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use super::root_row::{ContractVersion, RootRow};
+use super::contract_version::ContractVersion;
+use super::root_row::RootRow;
 use crate::base::hash::Hash;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::{Feature, supports};
@@ -49,8 +50,9 @@ impl RootRow {
         let Some(replaced) = replaced.and_then(document_of) else { return Ok(Cow::Borrowed(json)) };
         let (effective, written) = (document.effective.max(self.next_effective()), document.clone());
         if let Some(catalogue) = catalogue.filter(|_| replaced.until.is_none_or(|until| effective < until)) {
-            let calendar = &self.hierarchy.calendar;
-            let editor = SubscriptionEditor { document: &mut replaced.clone(), catalogue, calendar };
+            let (calendar, root, subscriptions) =
+                (&self.hierarchy.calendar, &replaced.root, &mut replaced.subscriptions.clone());
+            let editor = SubscriptionEditor { root, subscriptions, catalogue, calendar };
             document.inherit_subscriptions(&replaced, &|known| editor.end_of(known) >= calendar.start(effective));
         }
         if replaced.grants.is_empty() && *document == written {
@@ -207,5 +209,5 @@ pub(in crate::machine) fn course<'a, 'c>(
 }
 
 pub(in crate::machine) fn document_of(version: &ContractVersion) -> Option<ContractDocument> {
-    ContractDocument::from_json(&version.document).ok()
+    version.document().ok()
 }

@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::root_row::{ContractVersion, RootRow};
+use super::contract_version::ContractVersion;
+use super::root_row::RootRow;
 use crate::base::time::CycleId;
 use crate::billing::invoicing::history::RECORD_BYTES_MAX;
 
@@ -49,7 +50,7 @@ impl RootRow {
         let (named, needed) = (numbers(true), numbers(false));
         let replaced = self.contracts.windows(2).filter(|pair| replaces(&pair[1], &pair[0])).map(|pair| &pair[0]);
         let taken = Vec::from_iter(replaced.filter(|version| named.contains(&version.version)).cloned());
-        let bytes: usize = taken.iter().map(|version| version.document.len() + VERSION_BYTES).sum();
+        let bytes: usize = taken.iter().map(|version| version.bytes() + VERSION_BYTES).sum();
         if taken.is_empty() || bytes + self.cycles.record_bytes(cycle) > RECORD_BYTES_MAX {
             return Vec::new();
         }

@@ -29,8 +29,7 @@ impl RootRow {
         let mut document = ContractDocument::from_json(json)
             .map_err(|error| invalid(format!("the contract cannot be read: {error}")))?;
         let json = &*self.with_changes(&mut document, json, self.contract_at(cycle), None)?;
-        let hash = *blake3::hash(json).as_bytes();
-        if self.contract_at(cycle).is_some_and(|own| own.hash == hash) {
+        if self.contract_at(cycle).is_some_and(|governing| governing.json() == json) {
             return Ok(());
         }
         let (catalogue, work) = (catalogue_of(CycleId::LAST), Work::trusting(APPLY_STEPS_MAX));
@@ -47,7 +46,7 @@ impl RootRow {
         // Later bills have built on the subscriptions, and are not issued again.
         let contract = Contract { effective: cycle, ..contract };
         let position = self.contracts.partition_point(|own| own.effective <= cycle);
-        let replaced = self.contract_at(cycle).and_then(|own| ContractDocument::from_json(&own.document).ok());
+        let replaced = self.contract_at(cycle).and_then(document_of);
         if replaced.map(|own| own.subscriptions).unwrap_or_default() != document.subscriptions {
             if position < self.contracts.len() || cycle.next() < self.cycles.open {
                 return Err(invalid(format!(

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use super::root_row::{ContractVersion, RootRow};
+use super::contract_version::ContractVersion;
+use super::root_row::RootRow;
 use crate::base::id::AccountId;
 use crate::base::location::Location;
 use crate::base::party::BillToDocument;
@@ -71,9 +72,7 @@ impl RootRow {
         if !self.contracts.iter().any(is_newer_file) {
             return invoiced.bill_to.clone();
         }
-        let entries = |version: Option<&ContractVersion>| {
-            version.map(|version| BillToDocument::in_contract(&version.document)).unwrap_or_default()
-        };
+        let entries = |version: Option<&ContractVersion>| version.map(ContractVersion::bill_to).unwrap_or_default();
         let mut then = entries(self.contracts.iter().find(|version| version.version == number));
         BillToDocument::fix_addresses(&mut then, &invoiced.bill_to);
         let now = entries(self.billed_contract(cycle, rules));

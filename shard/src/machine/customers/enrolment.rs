@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::amendment::check_offered;
+use super::contract_version::AutomaticBills;
 use super::hierarchies::{add_member, catalogue_number, check_member_room, check_root_room};
-use super::root_row::AutomaticBills;
 use super::roots::Root;
 use super::sign_up_start::Start;
 use super::tax_address::AddressCheck;
@@ -209,7 +209,7 @@ fn check_not_ending(known: &Root) -> Result<(), Refusal> {
 /// The day of the month on which a customer's first contract starts, if that is a standard contract.
 fn start_day(known: &Root) -> Option<u8> {
     let row = known.row();
-    StandardContract::of_filled(&row.contracts.first()?.document, known.name(), known.first()).map(|(_, day)| day)
+    StandardContract::of_filled(row.contracts.first()?.whole()?, known.name(), known.first()).map(|(_, day)| day)
 }
 
 /// Fields that the sign-up omits may have been set since.

@@ -247,8 +247,7 @@ impl State {
         // An amendment already has the grants of the version that it replaces.
         let replaced = row.contracts.last().filter(|_| replaces.is_none());
         let bytes = &*row.with_changes(&mut document, bytes, replaced, catalogue.as_deref())?;
-        let hash = *blake3::hash(bytes).as_bytes();
-        if row.contracts.last().is_some_and(|latest| latest.hash == hash) || is_done(&row.jobs, job) {
+        if row.contracts.last().is_some_and(|latest| latest.json() == bytes) || is_done(&row.jobs, job) {
             return Ok(Done::Unchanged);
         }
 
@@ -318,7 +317,7 @@ impl State {
         })?;
         check_balances(row, row.hierarchy.payers(), Some(&contract))?;
         check_prepayment_ids(row, &contract, effective, self.machine)?;
-        self.check_bill_to(row, (&document, bytes), effective)?;
+        self.check_bill_to(row, &document, effective)?;
 
         if supports(self.machine, Feature::Grants) {
             let catalogue_of = |cycle| self.catalogue_of(&hierarchy.catalogue, &document.root, cycle);
@@ -515,8 +514,8 @@ fn check_paid_ahead(row: &RootRow, before: &Hierarchy, next: &Hierarchy) -> Resu
     if paid.is_empty() || !before.accounts().iter().any(|account| is_gone(&&account.id)) {
         return Ok(());
     }
-    let document = row.contracts.last().and_then(|own| serde_json::from_slice::<ContractDocument>(&own.document).ok());
-    for own in document.iter().flat_map(|document| &document.subscriptions).filter(|own| paid.contains(&own.id)) {
+    let subscriptions = row.contracts.last().map(ContractVersion::subscriptions).unwrap_or_default();
+    for own in subscriptions.iter().filter(|own| paid.contains(&own.id)) {
         if let Some(account) = own.account.as_ref().or(own.payer.as_ref()).filter(is_gone) {
             let detail = format!(
                 "account '{account}' cannot be removed, because it has paid for subscription {} in advance; keep the \

@@ -4,6 +4,7 @@ pub mod amendment;
 pub(super) mod catalogue_holds;
 pub mod catalogues;
 mod contract_history;
+pub(super) mod contract_version;
 mod corrected_contract;
 pub mod cycle_address;
 pub mod enrolment;

@@ -8,7 +8,8 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use lz4_flex::block::{compress_prepend_size_with_dict, decompress_with_dict, uncompressed_size};
 use prost::Message;
 
-use super::root_row::{ContractVersion, RootRow};
+use super::contract_version::ContractVersion;
+use super::root_row::RootRow;
 use crate::account::packed_hierarchy::PackedHierarchy;
 use crate::account::tree::Hierarchy;
 use crate::base::block_bytes::BlockBytes;
@@ -90,7 +91,7 @@ impl RootRow {
             cycles.cut.iter().map(|cut| &cut.postings).chain(cycles.off_cycle.iter().map(|run| &run.postings));
         let items =
             postings.map(|postings| cycles.chains.len() + postings.len()).sum::<usize>() + cycles.balances.len();
-        let documents: usize = self.contracts.iter().map(|version| version.document.len()).sum();
+        let documents: usize = self.contracts.iter().map(ContractVersion::bytes).sum();
         (1..=ACCOUNTS_MAX).contains(&self.hierarchy.accounts().len())
             && documents + self.past_grants.as_bytes().len() + items * ITEM_BYTES <= BYTES_MAX
             && self.halted.is_none()
@@ -109,7 +110,6 @@ impl PackedRoot {
     /// `bytes` are the compressed `row`.
     pub(super) fn new(row: &RootRow, bytes: &[u8], number: u32, uses: &UseLog) -> PackedRoot {
         let (cycles, closed) = (&row.cycles, row.cycles.open.previous());
-        let newest_contract = row.contracts.last().and_then(|version| str::from_utf8(&version.document).ok());
         let summary = Summary {
             catalogue: row.catalogue,
             first: cycles.first,
@@ -122,7 +122,7 @@ impl PackedRoot {
             closing_bills: cycles.closing_bills(closed) as u32,
             closed_in_shadow: cycles.is_shadow(closed) == Some(true),
             newest_billed: cycles.off_cycle.iter().map(|bills| bills.run.cycle).fold(closed, Ord::max),
-            has_bill_to: newest_contract.is_some_and(|json| json.contains("\"bill_to\"")),
+            has_bill_to: row.contracts.last().is_some_and(ContractVersion::may_have_bill_to),
             has_terms: row.contracts.iter().any(ContractVersion::has_terms),
             may_have_commitment: row.contracts.iter().any(ContractVersion::may_have_commitment),
             is_storable: cycles.storable().is_some(),

@@ -191,7 +191,7 @@ impl SlotData {
             _ => root.peek().contracts.last().cloned(),
         };
         if let Some(contract) = contract {
-            let entries = BillToDocument::in_contract(&contract.document);
+            let entries = contract.bill_to();
             let entry = BillToDocument::of(&entries, root.name());
             profile.name = entry.and_then(|entry| entry.name.clone()).unwrap_or_default();
         }
@@ -222,7 +222,7 @@ impl View {
             return self.listed_profile(root).unwrap_or_default().name;
         }
         let latest = self.contracts(root).ok().and_then(|versions| versions.last().cloned());
-        let entries = latest.map(|version| BillToDocument::in_contract(&version.document)).unwrap_or_default();
+        let entries = latest.map(|version| version.bill_to()).unwrap_or_default();
         let entry = payer.parse().ok().and_then(|payer| BillToDocument::of(&entries, &payer));
         entry.and_then(|entry| entry.name.clone()).unwrap_or_default()
     }

@@ -5,7 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::amendment::{CatalogueOf, document_of};
-use super::root_row::{ContractVersion, RootRow};
+use super::contract_version::ContractVersion;
+use super::root_row::RootRow;
 use super::versions::check_successor;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::Rules;

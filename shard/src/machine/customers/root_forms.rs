@@ -4,8 +4,9 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use super::contract_version::ContractVersion;
 use super::packed_root::{PackedRoot, Summary};
-use super::root_row::{ContractVersion, RootRow, open_ordinal};
+use super::root_row::{RootRow, open_ordinal};
 use crate::account::tree::Hierarchy;
 use crate::base::calendar::{Calendar, UTC};
 use crate::base::id::{AccountId, WaveName};

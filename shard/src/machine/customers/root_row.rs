@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use super::contract_version::ContractVersion;
 use crate::account::tree::Hierarchy;
 use crate::base::calendar::Calendar;
 use crate::base::hash::Hash;
@@ -15,9 +16,7 @@ use crate::base::rules::Rules;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::billing_run::Plan;
 use crate::billing::invoicing::cycle::Cycles;
-use crate::contract::document::ContractDocument;
 use crate::contract::past_grants::PastGrants;
-use crate::contract::terms::Contract;
 use crate::machine::command::CatalogueVersion;
 use crate::pricing::catalogue::Catalogue;
 
@@ -30,98 +29,6 @@ const NO_CYCLE: u32 = u32::MAX / 4;
 
 /// Looks a compiled catalogue up by its hash.
 pub(in crate::machine) type CompiledCatalogue<'a> = &'a dyn Fn(&Hash) -> Option<Arc<Catalogue>>;
-
-/// One version of a hierarchy's contract.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ContractVersion {
-    /// Counts from 1.
-    pub version: u32,
-    pub hash: Hash,
-    pub effective: CycleId,
-    pub until: Option<CycleId>,
-    /// Canonical JSON.
-    pub document: Arc<[u8]>,
-    /// Stages that its clauses need of a catalogue, as [`crate::pricing::order::bits_of`] has them.
-    pub stages: u32,
-    pub automatic: AutomaticBills,
-    /// A call made it, so it has the negotiated terms of the version before it. From machine version 3 on.
-    pub is_amendment: bool,
-    /// Set by a retroactive amendment: the closed cycles from `effective` until before this one are corrected under
-    /// this version. From machine version 4 on.
-    pub amends_until: Option<CycleId>,
-}
-
-impl ContractVersion {
-    /// A version that still needs its number. `document` is the canonical form of `contract`.
-    pub(in crate::machine) fn new(effective: CycleId, document: &[u8], contract: &Contract) -> ContractVersion {
-        ContractVersion {
-            version: 0,
-            hash: *blake3::hash(document).as_bytes(),
-            effective,
-            until: contract.until,
-            document: document.into(),
-            stages: contract.needed_stages(),
-            automatic: AutomaticBills::of(contract),
-            is_amendment: false,
-            amends_until: None,
-        }
-    }
-
-    pub(in crate::machine) fn has_ended(&self, cycle: CycleId) -> bool {
-        self.until.is_some_and(|until| until <= cycle)
-    }
-
-    /// Whether any of its terms still apply in a cycle.
-    pub(in crate::machine) fn lasts(&self, cycle: CycleId, rules: Rules) -> bool {
-        rules.taxes_outlast_contracts || !self.has_ended(cycle)
-    }
-
-    pub(in crate::machine) fn may_have_commitment(&self) -> bool {
-        str::from_utf8(&self.document).is_ok_and(names_commitment)
-    }
-
-    /// A stored contract was checked against its catalogue when it came in, so it is only read here. A later catalogue
-    /// version may have dropped what a clause names, and then the clause simply finds nothing.
-    pub fn compile(&self) -> Result<Contract, Refusal> {
-        let unreadable = |why: String| {
-            Refusal::new(Reason::InvalidDocument, format!("contract version {} cannot be read: {why}", self.version))
-        };
-        let document = ContractDocument::from_json(&self.document).map_err(|error| unreadable(error.to_string()))?;
-        let contract = match self.is_amendment {
-            true => Contract::read_terms(&document).map(|contract| Contract { hash: self.hash, ..contract }),
-            false => Contract::read(&document),
-        };
-        contract.map_err(|problems| {
-            unreadable(problems.first().map_or_else(|| "no reason was reported".to_owned(), ToString::to_string))
-        })
-    }
-}
-
-/// Whether a canonical contract may have an annual commitment. Scans of all customers cannot afford to parse it.
-pub(in crate::machine) fn names_commitment(json: &str) -> bool {
-    json.contains(r#""mechanism":"commitment""#)
-}
-
-/// What of a contract is billed outside closes, so that it need not be read to know.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct AutomaticBills {
-    /// It has subscriptions that are billed at once, or prepayments that are bought.
-    pub purchases: bool,
-    /// It bills shortfalls by themselves.
-    pub shortfalls: bool,
-    /// It has a prepayment that tops itself up.
-    pub top_ups: bool,
-}
-
-impl AutomaticBills {
-    pub(in crate::machine) fn of(contract: &Contract) -> AutomaticBills {
-        AutomaticBills {
-            purchases: contract.has_purchases(),
-            shortfalls: contract.bills_shortfalls(),
-            top_ups: contract.has_auto_top_ups(),
-        }
-    }
-}
 
 /// One hierarchy.
 #[derive(Clone, Debug, PartialEq, Eq)]

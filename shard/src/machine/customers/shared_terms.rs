@@ -1,18 +1,20 @@
 //! The state that links a customer to the shared terms of its catalogue.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::contract_version::ContractVersion;
 use super::cycle_address::CycleAddress;
-use super::root_row::{CompiledCatalogue, ContractVersion, RootRow, governing, starts_in_shadow};
+use super::root_row::{CompiledCatalogue, RootRow, governing, starts_in_shadow};
 use crate::base::id::CatalogueName;
 use crate::base::problem::Problem;
-use crate::base::refusal::{Reason, Refusal, refusal_of};
+use crate::base::refusal::Refusal;
 use crate::base::rules::Rules;
 use crate::base::time::CycleId;
 use crate::base::work::{CHECK_STEPS_MAX, Work};
 use crate::billing::invoicing::cycle::Inputs;
 use crate::contract::document::ContractDocument;
+use crate::contract::holdings::split::SplitContract;
+use crate::contract::holdings::terms::SharedInputs;
 use crate::contract::shared::address_gaps::AddressGaps;
 use crate::contract::shared::basis::TermsBasis;
 use crate::contract::shared::merge::{TermsSource, overrides};
@@ -21,14 +23,6 @@ use crate::contract::terms::Contract;
 use crate::machine::command::CatalogueVersion;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::shared_terms::{SharedTerms, tax_rates_at};
-
-impl ContractVersion {
-    /// Whether it may have anything that a shared contract can conflict with. The document is not parsed.
-    pub(in crate::machine) fn has_terms(&self) -> bool {
-        let json = str::from_utf8(&self.document).unwrap_or_default();
-        ["\"mechanism\"", "\"stages\"", "\"caps\""].iter().any(|key| json.contains(key))
-    }
-}
 
 impl RootRow {
     /// The versions that govern a cycle now. Of one before the catalogue's first version the first stands in: such a
@@ -74,19 +68,22 @@ impl RootRow {
         shared: &[SharedTerms],
     ) -> CycleAddress {
         let present = self.present_address(fixed.rules);
-        let own = own.map(|version| &*version.document);
-        if fixed == present || self.address_gaps(cycle, (own, &fixed), shared).is_empty() { fixed } else { present }
+        let decides = || {
+            let document = own.map(ContractVersion::document).transpose();
+            document.map_or(true, |document| self.address_gaps(cycle, (document.as_ref(), &fixed), shared).is_empty())
+        };
+        if fixed == present || decides() { fixed } else { present }
     }
 
-    /// The gaps of a cycle's addresses under a canonical contract. Rating reports terms that cannot be read.
+    /// The gaps of a cycle's addresses under a contract. Rating reports terms that cannot be read.
     pub(in crate::machine) fn address_gaps(
         &self,
         cycle: CycleId,
-        terms: (Option<&[u8]>, &CycleAddress),
+        terms: (Option<&ContractDocument>, &CycleAddress),
         shared: &[SharedTerms],
     ) -> AddressGaps {
         let has_rates = terms.1.rules.holds_undecided_taxes && tax_rates_at(shared, cycle).is_some();
-        let gaps = has_rates.then(|| self.with_source(cycle, terms, shared, |source| source.address_gaps()).ok());
+        let gaps = has_rates.then(|| self.with_document(cycle, terms, shared, |source| source.address_gaps()).ok());
         gaps.flatten().unwrap_or_default()
     }
 
@@ -102,16 +99,48 @@ impl RootRow {
 
     /// The contract that the customer was imported with.
     pub(in crate::machine) fn imported_contract(&self) -> Option<&ContractVersion> {
-        let is_first =
-            |contract: &&ContractVersion| contract.version == 1 && contract.effective == self.hierarchy.first;
-        self.contracts.iter().find(is_first).filter(|_| self.was_imported())
+        self.first_contract().filter(|_| self.was_imported())
+    }
+
+    fn first_contract(&self) -> Option<&ContractVersion> {
+        self.contracts.iter().find(|contract| contract.version == 1 && contract.effective == self.hierarchy.first)
+    }
+
+    /// A contract version in the form that calls change, with its `SplitContent::overrides`.
+    pub(in crate::machine) fn split_version(
+        &self,
+        version: &ContractVersion,
+    ) -> Result<(SplitContract, Option<Vec<String>>), Refusal> {
+        if let Some(split) = version.split() {
+            return Ok((split.contract.clone(), split.overrides.clone()));
+        }
+        let contract = SplitContract::of(version.document()?);
+        let base = &contract.base.document;
+        let ids = match self.first_contract().filter(|_| base.name.is_some()) {
+            Some(first) if first.version == version.version => Some(Vec::new()),
+            first => first.and_then(|first| overrides(&first.document().ok()?, base)),
+        };
+        Ok((contract, ids))
+    }
+
+    /// As [`RootRow::terms_basis`], for a split contract with its `SplitContent::overrides`.
+    fn split_basis(
+        &self,
+        (contract, overrides): (&SplitContract, Option<&[String]>),
+        address: &CycleAddress,
+    ) -> TermsBasis {
+        let overrides = overrides.filter(|_| self.was_imported()).map(|changed| {
+            let granted = contract.holdings.clauses.iter().map(|clause| clause.id().to_owned());
+            Vec::from_iter(BTreeSet::from_iter(granted.chain(changed.iter().cloned())))
+        });
+        TermsBasis { overrides, ..self.terms_basis(None, address) }
     }
 
     /// The facts that select the shared terms for one of the customer's contract versions.
     pub fn terms_basis(&self, own: Option<&ContractDocument>, address: &CycleAddress) -> TermsBasis {
-        let overrides = own.filter(|contract| contract.name.is_some()).and_then(|contract| {
-            overrides(&ContractDocument::from_json(&self.imported_contract()?.document).ok()?, contract)
-        });
+        let overrides = own
+            .filter(|contract| contract.name.is_some())
+            .and_then(|contract| overrides(&self.imported_contract()?.document().ok()?, contract));
         let CycleAddress { residence, location, bill_to, .. } = address.clone();
         TermsBasis { residence, location, overrides, bill_to }
     }
@@ -127,7 +156,12 @@ impl RootRow {
         if catalogue.shared.is_empty() && own.is_none_or(|version| !version.has_ended(cycle)) {
             return Ok(None);
         }
-        self.with_source(cycle, (own.map(|own| &*own.document), address), &catalogue.shared, |source| {
+        if let Some((hash, split)) = own.and_then(|version| Some((version.hash, version.split()?))) {
+            let basis = &self.split_basis((&split.contract, split.overrides.as_deref()), address);
+            let shared = SharedInputs { first: self.hierarchy.first, cycle, catalogue, basis, rules: address.rules };
+            return split.contract.terms(hash, Some(shared)).map(Some);
+        }
+        self.with_source(cycle, (own, address), &catalogue.shared, |source| {
             source.compile_with(own.filter(|version| version.is_amendment).map(|version| version.hash))
         })
     }
@@ -139,61 +173,34 @@ impl RootRow {
         own: Option<&ContractVersion>,
         (catalogue, rules): (&Catalogue, Rules),
     ) -> Result<Option<ContractAddress>, Refusal> {
-        let own = own.map(|version| &*version.document);
         self.with_source(cycle, (own, &self.present_address(rules)), &catalogue.shared, |source| {
             source.contract_address()
         })
     }
 
-    /// The terms that a canonical contract, or the lack of one, would give the customer in an open cycle.
-    pub fn terms_with(
-        &self,
-        own: Option<&[u8]>,
-        cycle: CycleId,
-        catalogue: &Catalogue,
-    ) -> Result<Option<Contract>, Refusal> {
-        self.with_source(cycle, (own, &self.estimated_address(cycle, catalogue)), &catalogue.shared, |source| {
-            match source.compile()? {
-                None => source.own.map(Contract::read).transpose().map_err(|problems| refusal_of(&problems)),
-                merged => Ok(merged),
-            }
-        })
-    }
-
-    /// The same for a contract that is already parsed and `compiled`.
-    pub(in crate::machine) fn terms_of(
-        &self,
-        (own, compiled): (&ContractDocument, &Arc<Contract>),
-        (cycle, rules): (CycleId, Rules),
-        catalogue: &Catalogue,
-    ) -> Result<Arc<Contract>, Refusal> {
-        let compile = |source: TermsSource<'_>| source.compile_with(Some(compiled.hash));
-        let merged = self.with_document(
-            cycle,
-            (Some(own), &self.address_in(cycle, rules, &catalogue.shared)),
-            &catalogue.shared,
-            compile,
-        )?;
-        Ok(merged.map_or_else(|| compiled.clone(), Arc::new))
-    }
-
-    /// A contract with the clauses of its shared contract. `None` if the catalogue has none.
-    pub(in crate::machine) fn with_shared_clauses(
-        &self,
-        own: &ContractDocument,
-        cycle: CycleId,
-        catalogue: &Catalogue,
-    ) -> Result<Option<ContractDocument>, Refusal> {
-        if catalogue.shared.iter().all(|terms| terms.name.is_none()) {
-            return Ok(None);
+    /// The terms that the customer has now in an open cycle.
+    pub fn terms_in(&self, cycle: CycleId, catalogue: &Catalogue) -> Result<Option<Contract>, Refusal> {
+        let version = self.contract_at(cycle);
+        match self.merged_contract(cycle, (version, &self.estimated_address(cycle, catalogue)), catalogue)? {
+            None => version.map(ContractVersion::compile).transpose(),
+            merged => Ok(merged),
         }
-        let merged = self.with_document(
-            cycle,
-            (Some(own), &self.estimated_address(cycle, catalogue)),
-            &catalogue.shared,
-            |source| source.merge(),
-        )?;
-        Ok(merged.map(|(document, _)| document))
+    }
+
+    /// The ids of the clauses that a contract has with its shared contract. Empty if the catalogue has none.
+    pub(in crate::machine) fn shared_clause_ids(
+        &self,
+        split: (&SplitContract, Option<&[String]>),
+        cycle: CycleId,
+        catalogue: &Catalogue,
+    ) -> Result<BTreeSet<String>, Refusal> {
+        if catalogue.shared.iter().all(|terms| terms.name.is_none()) {
+            return Ok(BTreeSet::new());
+        }
+        let address = self.estimated_address(cycle, catalogue);
+        let basis = &self.split_basis(split, &address);
+        let shared = SharedInputs { first: self.hierarchy.first, cycle, catalogue, basis, rules: address.rules };
+        Ok(split.0.compiled_base(Some(shared))?.clause_ids.clone())
     }
 
     /// The contract that a cycle has under some inputs, with any `shared` terms.
@@ -204,14 +211,14 @@ impl RootRow {
         shared: &[SharedTerms],
     ) -> Result<Option<ContractDocument>, Refusal> {
         let own = self.contracts.iter().find(|own| inputs.contract.is_some_and(|(version, _)| version == own.version));
-        self.with_source(cycle, (own.map(|own| &*own.document), &inputs.address()), shared, |source| {
+        self.with_source(cycle, (own, &inputs.address()), shared, |source| {
             Ok(source.merge()?.map(|(document, _)| document).or_else(|| source.own.cloned()))
         })
     }
 
     /// The errors of a cycle's contract after it is merged with the shared terms of a catalogue.
     pub(in crate::machine) fn merge_errors(&self, cycle: CycleId, catalogue: &Catalogue) -> Vec<String> {
-        let own = self.contract_at(cycle).filter(|version| version.has_terms()).map(|version| &*version.document);
+        let own = self.contract_at(cycle).filter(|version| version.has_terms());
         let merged = own.and_then(|own| {
             self.with_source(
                 cycle,
@@ -230,12 +237,11 @@ impl RootRow {
     fn with_source<T>(
         &self,
         cycle: CycleId,
-        (own, address): (Option<&[u8]>, &CycleAddress),
+        (own, address): (Option<&ContractVersion>, &CycleAddress),
         shared: &[SharedTerms],
         read: impl FnOnce(TermsSource<'_>) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
-        let unreadable = |error| Refusal::new(Reason::InvalidDocument, format!("a contract cannot be read: {error}"));
-        let own = own.map(ContractDocument::from_json).transpose().map_err(unreadable)?;
+        let own = own.map(ContractVersion::document).transpose()?;
         self.with_document(cycle, (own.as_ref(), address), shared, read)
     }
 

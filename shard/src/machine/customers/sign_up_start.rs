@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use super::amendment::document_of;
-use super::root_row::{ContractVersion, RootRow};
+use super::contract_version::{Content, ContractVersion};
+use super::root_row::RootRow;
 use crate::base::calendar::Calendar;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, DAY, Timestamp};
@@ -61,8 +62,8 @@ impl Start {
         Arc::make_mut(&mut row.hierarchy).calendar = self.calendar.clone();
         Arc::make_mut(&mut row.cycles).calendar = self.calendar.clone();
         if let Some(version) = Arc::make_mut(&mut row.contracts).first_mut() {
-            version.document = self.dated(version, self.since).canonical().into();
-            version.hash = *blake3::hash(&version.document).as_bytes();
+            let json = self.dated(version, self.since).canonical();
+            (version.hash, version.content) = (blake3::hash(&json).into(), Content::Whole(json.into()));
         }
     }
 

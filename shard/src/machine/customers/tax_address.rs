@@ -50,16 +50,15 @@ impl State {
     pub(super) fn check_bill_to(
         &self,
         row: &RootRow,
-        (document, json): (&ContractDocument, &[u8]),
+        document: &ContractDocument,
         effective: CycleId,
     ) -> Result<(), Refusal> {
         let (customer, rules) = (&document.root, Rules::of(self.machine));
         let cycle = row.hierarchy.calendar.cycle_at(self.stamp).max(effective);
         let catalogue = self.catalogue_of(&row.hierarchy.catalogue, customer, cycle);
         let Some(catalogue) = catalogue.filter(|_| !document.bill_to.is_empty()) else { return Ok(()) };
-        let gaps = row.address_gaps(cycle, (Some(json), &row.present_address(rules)), &catalogue.shared);
-        let known =
-            row.contracts.last().map(|latest| BillToDocument::in_contract(&latest.document)).unwrap_or_default();
+        let gaps = row.address_gaps(cycle, (Some(document), &row.present_address(rules)), &catalogue.shared);
+        let known = row.contracts.last().map(|latest| latest.bill_to()).unwrap_or_default();
         let is_new = |entry: &&BillToDocument| {
             let before = known.iter().find(|other| other.payer == entry.payer).cloned().unwrap_or_default();
             ContractAddress::of_entry(entry, rules) != ContractAddress::of_entry(&before, rules)

@@ -11,7 +11,6 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::BALANCES_MAX;
 use crate::contract::balance::BalanceKey;
-use crate::contract::document::ContractDocument;
 use crate::contract::document_commitment::OnEnd;
 use crate::contract::subscription::{SubscribedItem, Subscription};
 use crate::contract::terms::{Clause, Contract, Mechanism};
@@ -165,8 +164,7 @@ fn check_price_years(
 /// The contract version that governs the cycle before another one, ready for use.
 pub(super) fn governing_before(row: &RootRow, effective: CycleId) -> Option<Contract> {
     let last = effective.previous();
-    let document = serde_json::from_slice::<ContractDocument>(&row.contract_at(last)?.document).ok()?;
-    Contract::read(&document).ok().filter(|before| before.is_in_force(last))
+    row.contract_at(last)?.compile().ok().filter(|before| before.is_in_force(last))
 }
 
 /// What was billed, or is governed by an earlier version, stays: a version that says of a subscription what would have
@@ -324,7 +322,7 @@ pub(in crate::machine) fn check_balances(
     let governs = row.contracts.iter().rposition(|version| version.effective <= row.cycles.open).unwrap_or_default();
     let governing = row.contracts[governs..].chunk_by(|previous, next| replaces(next, previous));
     let governing = Vec::from_iter(governing.filter_map(<[_]>::last));
-    let bytes: usize = governing.iter().map(|version| version.document.len()).sum();
+    let bytes: usize = governing.iter().map(|version| version.bytes()).sum();
     if bytes > GOVERNING_BYTES_MAX {
         let detail = format!(
             "the {} contract versions that apply to the open cycles of customer '{}' are too large: they total {bytes} \
@@ -336,8 +334,7 @@ pub(in crate::machine) fn check_balances(
     }
     for version in governing {
         // What was checked when it came in can be read; if it could not, no bill would come of it.
-        let document = serde_json::from_slice::<ContractDocument>(&version.document).ok();
-        if let Some(Ok(earlier)) = document.map(|document| Contract::read(&document)) {
+        if let Ok(earlier) = version.compile() {
             names.extend(earlier.balances(payers, BALANCES_MAX));
         }
     }

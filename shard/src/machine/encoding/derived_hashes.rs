@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::{wire, wire_state};
 use crate::base::hash::Hash;
 use crate::billing::invoicing::envelope::Envelope;
+use crate::contract::holdings::split::split_hash;
 
 /// Gets a hash field and its computed value, and returns the field's true value.
 type Visitor = fn(&mut Vec<u8>, Hash) -> Hash;
@@ -36,7 +37,9 @@ fn value_of(field: &[u8]) -> Hash {
 
 fn visit(root: &mut wire_state::Root, visitor: Visitor) {
     let hash_of = |contract: &mut wire_state::Contract| {
-        (contract.version, visitor(&mut contract.hash, blake3::hash(&contract.document).into()))
+        let of_json = blake3::hash(&contract.document).into();
+        let computed = if contract.holdings.is_empty() { of_json } else { split_hash(&of_json, &contract.holdings) };
+        (contract.version, visitor(&mut contract.hash, computed))
     };
     let contracts: BTreeMap<u32, Hash> = root.contracts.iter_mut().map(hash_of).collect();
     let Some(cycles) = &mut root.cycles else { return };

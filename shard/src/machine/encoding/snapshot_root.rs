@@ -17,9 +17,11 @@ use crate::base::residence::Residence;
 use crate::base::time::CycleId;
 use crate::base::time::Timestamp;
 use crate::billing::invoicing::cycle::Cycles;
+use crate::contract::holdings::split::SplitContract;
 use crate::contract::past_grants::PastGrants;
+use crate::machine::customers::contract_version::{AutomaticBills, Content, ContractVersion, SplitContent};
 use crate::machine::customers::root_row::EarlierAddress;
-use crate::machine::customers::root_row::{AutomaticBills, ContractVersion, RootRow};
+use crate::machine::customers::root_row::RootRow;
 use crate::machine::plain::plain_extras::OwnDocuments;
 use crate::usage::series::NONE;
 
@@ -67,12 +69,16 @@ pub(super) fn documents_to_wire(documents: &OwnDocuments) -> wire_state::Root {
 }
 
 pub(in crate::machine) fn contract_to_wire(contract: &ContractVersion) -> wire_state::Contract {
+    let overrides = contract.split().and_then(|split| split.overrides.clone());
     wire_state::Contract {
         version: contract.version,
         hash: contract.hash.to_vec(),
         effective: contract.effective.ordinal(),
         until: contract.until.map(|until| until.ordinal()),
-        document: contract.document.to_vec(),
+        document: contract.base_json().to_vec(),
+        holdings: contract.split().map(|split| split.holdings.to_vec()).unwrap_or_default(),
+        has_overrides: overrides.is_some(),
+        overrides: overrides.unwrap_or_default(),
         stages: contract.stages,
         is_amendment: contract.is_amendment,
         amends_until: contract.amends_until.map(|until| until.ordinal()),
@@ -83,12 +89,20 @@ pub(in crate::machine) fn contract_to_wire(contract: &ContractVersion) -> wire_s
 }
 
 pub(in crate::machine) fn contract_from_wire(contract: &wire_state::Contract) -> Result<ContractVersion, String> {
+    let content = match contract.holdings.is_empty() {
+        true => Content::Whole(contract.document.as_slice().into()),
+        false => Content::Split(Arc::new(SplitContent {
+            contract: SplitContract::read(&contract.document, &contract.holdings)?,
+            holdings: contract.holdings.as_slice().into(),
+            overrides: contract.has_overrides.then(|| contract.overrides.clone()),
+        })),
+    };
     Ok(ContractVersion {
         version: contract.version,
         hash: hash(&contract.hash)?,
         effective: cycle(contract.effective)?,
         until: contract.until.map(cycle).transpose()?,
-        document: contract.document.as_slice().into(),
+        content,
         stages: contract.stages,
         is_amendment: contract.is_amendment,
         amends_until: contract.amends_until.map(cycle).transpose()?,

@@ -379,6 +379,13 @@ pub struct Contract {
     pub is_amendment: bool,
     #[prost(uint32, optional, tag = "8")]
     pub amends_until: Option<u32>,
+    /// If it is set, `document` is only the base.
+    #[prost(bytes = "vec", tag = "9")]
+    pub holdings: Vec<u8>,
+    #[prost(bool, tag = "10")]
+    pub has_overrides: bool,
+    #[prost(string, repeated, tag = "11")]
+    pub overrides: Vec<String>,
     #[prost(uint32, tag = "20")]
     pub stages: u32,
 }

@@ -9,8 +9,9 @@ use crate::base::party::BillToDocument;
 use crate::base::refusal::Refusal;
 use crate::base::time::CycleId;
 use crate::contract::terms::Contract;
+use crate::machine::customers::contract_version::ContractVersion;
 use crate::machine::customers::cycle_address::CycleAddress;
-use crate::machine::customers::root_row::{ContractVersion, RootRow};
+use crate::machine::customers::root_row::RootRow;
 use crate::pricing::catalogue::Catalogue;
 
 /// A customer's contract version and the shared terms of its catalogue, before they are merged.
@@ -54,7 +55,7 @@ impl CycleTerms<'_> {
     /// Roughly the most JSON that it is compiled from: the contract, one shared contract and one list of tax rates.
     pub fn source_bytes(&self) -> usize {
         let shared = self.catalogue.shared.iter().map(|terms| terms.fields.values().map(json_bytes).sum::<usize>());
-        self.version.map_or(0, |version| version.document.len()) + 2 * shared.max().unwrap_or(0)
+        self.version.map_or(0, ContractVersion::bytes) + 2 * shared.max().unwrap_or(0)
     }
 }
 

@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
-use serde::Deserialize;
-
 use crate::base::id::AccountId;
 use crate::base::refusal::Refusal;
-use crate::base::time::CycleOrDay;
-use crate::base::time::{CycleId, DAY, Timestamp};
+use crate::base::time::{DAY, Timestamp};
 use crate::billing::invoicing::billing_run::Plan;
 use crate::billing::invoicing::kind::Cause;
 use crate::contract::subscription::{SubscribedItem, Subscription};
+use crate::contract::terms::Mechanism;
 use crate::contract::timeline::{PhaseStatus, timeline};
 use crate::machine::customers::amendment::CatalogueOf;
 use crate::machine::query::View;
@@ -18,28 +16,6 @@ use crate::machine::state::{Blobs, RootRow};
 use crate::pricing::anchor::Anchor;
 use crate::pricing::catalogue::{Catalogue, Fee};
 use crate::pricing::document_fee::{FeeDue, FeePeriod};
-
-/// The fields of a contract that show its purchases. They are read much faster than the contract is compiled.
-#[derive(Deserialize)]
-struct Outline<'a> {
-    effective: CycleId,
-    #[serde(default, borrow)]
-    clauses: Vec<ClauseOutline<'a>>,
-    #[serde(default)]
-    subscriptions: Vec<SubscriptionOutline>,
-}
-
-#[derive(Deserialize)]
-struct ClauseOutline<'a> {
-    mechanism: &'a str,
-    effective: Option<CycleOrDay>,
-}
-
-#[derive(Deserialize)]
-struct SubscriptionOutline {
-    #[serde(default)]
-    at_once: bool,
-}
 
 impl RootRow {
     /// The local day up to which everything that the current contract version buys is billed, counted from 1970.
@@ -79,14 +55,12 @@ impl RootRow {
     fn next_purchase_day(&self, now: Timestamp, catalogue_of: CatalogueOf<'_>) -> Option<(i64, bool)> {
         let (calendar, cycle) = (&self.cycles.calendar, self.cycles.calendar.cycle_at(now));
         let checked = self.purchases_checked_on(now).filter(|_| self.cycles.unbillable.is_empty())?;
-        let (version, first) = (self.contract_at(cycle)?, Timestamp((checked + 1) * DAY));
-        let outline: Outline<'_> = serde_json::from_str(str::from_utf8(&version.document).ok()?).ok()?;
-        let prepayments = outline.clauses.iter().filter(|clause| clause.mechanism == "prepayment");
-        let starts = prepayments.map(|clause| clause.effective.map_or(outline.effective, CycleOrDay::first));
-        let mut times = Vec::from_iter(starts.map(|cycle| calendar.start(cycle)));
-        let has_fees = outline.subscriptions.iter().any(|subscription| subscription.at_once);
+        let (contract, first) = (self.contract_at(cycle)?.compile().ok()?, Timestamp((checked + 1) * DAY));
+        let prepayments = contract.clauses.iter().filter(|clause| matches!(clause.mechanism, Mechanism::Prepayment(_)));
+        let mut times = Vec::from_iter(prepayments.map(|clause| calendar.start(clause.effective)));
+        let has_fees = contract.subscriptions.iter().any(|subscription| subscription.at_once);
         if has_fees {
-            let (contract, catalogue) = (version.compile().ok()?, catalogue_of(cycle)?);
+            let catalogue = catalogue_of(cycle)?;
             for subscription in contract.subscriptions.iter().filter(|subscription| subscription.at_once) {
                 times.extend(self.fee_times(subscription, &catalogue, first));
             }

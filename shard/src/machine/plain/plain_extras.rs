@@ -12,7 +12,7 @@ use crate::base::location::Location;
 use crate::base::time::CycleId;
 use crate::billing::invoicing::cycle::CarryForward;
 use crate::contract::past_grants::PastGrants;
-use crate::machine::customers::root_row::ContractVersion;
+use crate::machine::customers::contract_version::ContractVersion;
 use crate::machine::encoding::wire_carried::{self, carried_from_wire, carried_to_wire};
 
 /// In place of the hash of a record that a close by slot stored. A cycle has one such record, so its month names it.

@@ -17,7 +17,8 @@ use crate::billing::invoicing::cycle::{Chain, Phase, ScheduleProgress};
 use crate::billing::invoicing::history::RECORD_BYTES_MAX;
 use crate::contract::standard::StandardContract;
 use crate::machine::command::{Done, Effect};
-use crate::machine::customers::root_row::{AutomaticBills, NO_DOCUMENT};
+use crate::machine::customers::contract_version::AutomaticBills;
+use crate::machine::customers::root_row::NO_DOCUMENT;
 use crate::machine::customers::roots::Root;
 use crate::machine::invoicing::history::store_records;
 use crate::machine::query::View;
@@ -77,7 +78,7 @@ impl RootRow {
         let version = self.contracts.first().filter(|own| own.effective == *first && own.version == STANDARD_VERSION);
         let version = version.filter(|version| version.amends_until.is_none());
         let standard =
-            version.and_then(|own| Some((StandardContract::of_filled(&own.document, root, *first)?, own.stages)));
+            version.and_then(|own| Some((StandardContract::of_filled(own.whole()?, root, *first)?, own.stages)));
         let (shared, day) = standard.as_ref().map_or((0, 1), |((_, day), _)| (1, *day));
         let stages = standard.as_ref().map_or(0, |(_, stages)| *stages);
         let terms = (*close, *grace, wave.clone());

@@ -22,8 +22,9 @@ use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::billing::invoicing::cycle::{CarryForward, Chain, CutCycle, Cycles, Inputs, Late, Phase};
 use crate::contract::agreement::Agreements;
 use crate::contract::standard::StandardContract;
-use crate::machine::customers::root_row::names_commitment;
-use crate::machine::customers::root_row::{AutomaticBills, ContractVersion, NO_DOCUMENT, RootRow, starts_in_shadow};
+use crate::machine::customers::contract_version::names_commitment;
+use crate::machine::customers::contract_version::{AutomaticBills, Content, ContractVersion};
+use crate::machine::customers::root_row::{NO_DOCUMENT, RootRow, starts_in_shadow};
 use crate::pricing::catalogue::Catalogue;
 
 /// The version number of a customer's standard contract.
@@ -248,7 +249,7 @@ impl PlainRoot {
     pub(super) fn agreements(&self, cycle: CycleId) -> Cow<'_, Agreements> {
         match self.own_contract_at(cycle) {
             Some(own) if own.has_ended(cycle) => Cow::Borrowed(Agreements::NONE),
-            Some(own) => Cow::Owned(Agreements::in_contract(&own.document)),
+            Some(own) => Cow::Owned(own.agreements()),
             None => {
                 let standard = self.profile.contract.as_ref().filter(|own| own.until.is_none_or(|end| cycle < end));
                 Cow::Borrowed(standard.map_or(Agreements::NONE, |own| &own.agreements))
@@ -265,7 +266,7 @@ impl PlainRoot {
             hash: *blake3::hash(&document).as_bytes(),
             effective: self.first,
             until: standard.until,
-            document: document.into(),
+            content: Content::Whole(document.into()),
             stages: self.profile.stages,
             automatic: AutomaticBills::default(),
             is_amendment: false,

@@ -411,16 +411,12 @@ pub(super) fn check_payer(data: &SlotData, key: &PayerKey) -> Result<(), Refusal
 fn parties_of(data: &SlotData, root: u32, inputs: &Inputs) -> Vec<BillToDocument> {
     let contracts = &data.roots[root].row().contracts;
     let contract = contracts.iter().find(|own| inputs.contract.is_some_and(|(_, hash)| hash == own.hash));
-    contract.map(parties_in).unwrap_or_default()
-}
-
-fn parties_in(contract: &ContractVersion) -> Vec<BillToDocument> {
-    BillToDocument::in_contract(&contract.document)
+    contract.map(ContractVersion::bill_to).unwrap_or_default()
 }
 
 /// The days to pay that a contract gives a payer.
 pub(in crate::machine) fn payment_days_in(contract: &ContractVersion, payer: &AccountId) -> Option<u32> {
-    BillToDocument::of(&parties_in(contract), payer)?.payment_days
+    BillToDocument::of(&contract.bill_to(), payer)?.payment_days
 }
 
 /// The payer that has a payment, or else the one with the account that a bank file names for it.

@@ -161,7 +161,7 @@ impl View {
     pub fn sales_of(&self, body: &BillBody, catalogue: &Catalogue, credited: Option<&Exchange>) -> Vec<Sale> {
         let agreements = || {
             let (contracts, hash) = (self.contracts(&body.root).ok()?, body.contract.as_ref()?.hash);
-            contracts.iter().find(|own| own.hash == hash).map(|own| Agreements::in_contract(&own.document))
+            contracts.iter().find(|own| own.hash == hash).map(|version| version.agreements())
         };
         sales_of(body, catalogue, credited, || agreements().unwrap_or_default())
     }
@@ -175,6 +175,6 @@ impl View {
         let cycle = row.hierarchy.calendar.cycle_at(at);
         let is_active = cycle >= row.cycles.first && row.hierarchy.end_reached(at).is_none();
         let contract = row.contract_at(cycle).filter(|_| is_active);
-        Ok(contract.map(|own| Agreements::in_contract(&own.document)).unwrap_or_default())
+        Ok(contract.map(|version| version.agreements()).unwrap_or_default())
     }
 }

@@ -243,7 +243,7 @@ fn change_contract(run: &mut BillingRun, change: impl Fn(&mut Contract)) {
 fn set_contract(run: &mut BillingRun, cycle: CycleId) {
     let versions = run.view.contracts(&run.source.hierarchy.root).expect("a known root");
     let Some(version) = versions.iter().rev().find(|version| version.effective <= cycle) else { return };
-    let document = serde_json::from_slice(&version.document).expect("a stored document");
+    let document = serde_json::from_slice(&version.json()).expect("a stored document");
     change_contract(run, |contract| {
         let other = Contract::read(&document).expect("a stored document");
         // It would govern the cycle.

@@ -12,7 +12,6 @@ use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::body::bill::bill_number;
 use reckoner_shard::books::fee_shares::{fee_shares, has_dated_discount};
-use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::customers::roots::Root;
 use reckoner_shard::machine::plain::issued_month::{IssuedMonth, ListedBill, MonthPages};
 use reckoner_shard::machine::plain::plain_fold::PlainWriters;
@@ -145,7 +144,7 @@ impl<'a> CustomerBills<'a> {
         let own = match body.contract.as_ref().and_then(|version| version.own_hash()) {
             Some(hash) => {
                 let version = self.month.contracts(self.root)?.into_iter().find(|version| version.hash == hash)?;
-                Some(ContractDocument::from_json(&version.document).ok()?)
+                version.document().ok()
             }
             None => None,
         };

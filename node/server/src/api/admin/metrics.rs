@@ -9,6 +9,7 @@ use prometheus::{CounterVec, GaugeVec, Opts, Registry, TextEncoder};
 use reckoner_raft::group::{Group, Role};
 use reckoner_raft::store::disk::Space;
 use reckoner_shard::base::time::{DAY, Timestamp};
+use reckoner_shard::base::work_counts::{CONTRACT_COMPILATIONS, CONTRACT_PARSES, CONTRACT_SERIALISATIONS};
 use reckoner_shard::machine::limits::Limit;
 use tokio::time::timeout;
 
@@ -131,6 +132,13 @@ fn node(page: &mut Page, context: &Context) {
     );
     set("reckoner_disk_free_bytes", "Free space on the disk of the data directory", free as f64);
     set("reckoner_disk_total_bytes", "Total size of the disk of the data directory", total as f64);
+
+    let counts =
+        [("parse", &CONTRACT_PARSES), ("serialise", &CONTRACT_SERIALISATIONS), ("compile", &CONTRACT_COMPILATIONS)];
+    for (operation, count) in counts {
+        let help = "Whole contracts that the node has parsed, serialised or compiled";
+        page.set("reckoner_contract_operations_total", help, &[("operation", operation)], count.get() as f64);
+    }
 }
 
 fn cluster(page: &mut Page, context: &Context) {

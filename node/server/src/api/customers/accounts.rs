@@ -20,7 +20,6 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::annual::year_terms::BilledTerms;
 use reckoner_shard::billing::invoicing::cycle::{CarryForward, Cycles, Inputs, post};
 use reckoner_shard::contract::balance::BalanceKey;
-use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::invoicing::fold_source::ExpectedPostings;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::{Blobs, CatalogueVersion, ContractVersion};
@@ -223,7 +222,7 @@ impl AccountReader<'_> {
             }),
             effective: contract.effective.to_string(),
             until: contract.until.map_or_else(String::new, |until| until.to_string()),
-            json: contract.document.to_vec().into(),
+            json: contract.json().into_owned().into(),
         };
 
         // An open cycle is told as it stands now, unless it is asked for as its latest bill knew it.
@@ -362,7 +361,7 @@ fn basis_of(
     let row = view.root(root)?.row();
     let cut = row.cycles.find(cycle).map(|cut| &*cut.inputs);
     let fixed = interim_inputs(&row.cycles, cycle).filter(|_| as_billed).or(cut);
-    let own = contract.and_then(|own| ContractDocument::from_json(&own.document).ok());
+    let own = contract.and_then(|version| version.document().ok());
     let current = || row.address_in(cycle, Rules::of(view.machine), shared);
     let basis = row.terms_basis(own.as_ref(), &fixed.map_or_else(current, Inputs::address));
     Ok(serde_json::to_vec(&basis).expect("a basis is always JSON"))

@@ -13,7 +13,6 @@ use reckoner_shard::base::problem::Problem;
 use reckoner_shard::base::profile::CustomerProfile;
 use reckoner_shard::base::profile::ProfileChange;
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::customers::etags;
 use reckoner_shard::machine::query::View;
@@ -119,7 +118,7 @@ impl ProfilesService {
         let catalogue = job::newest_catalogue(&self.0, hierarchy.catalogue.as_str()).await?;
         let Some(catalogue) = catalogue.filter(|catalogue| catalogue.e_invoice_issuer.is_some()) else { return Ok(()) };
         texts::on_worker(&self.0, move || {
-            let contract = contracts.last().and_then(|version| ContractDocument::from_json(&version.document).ok());
+            let contract = contracts.last().and_then(|version| version.document().ok());
             let error_with = |profile| {
                 let problems =
                     recipient::check_contract(contract.clone()?, profile, Some(&catalogue), Some(&hierarchy));

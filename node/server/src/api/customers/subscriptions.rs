@@ -151,9 +151,7 @@ async fn prepare(
         let (row, id) = (view.root(&root)?.row(), proposal.subject());
         let before = match (source.fold.cycle, source.fold.catalogue.hash) == (cycle, catalogue.hash) {
             true => source.fold.contract.as_ref().map(|rated| rated.contract.clone()),
-            false => row
-                .terms_with(row.contract_at(cycle).map(|version| &*version.document), cycle, &catalogue)?
-                .map(Arc::new),
+            false => row.terms_in(cycle, &catalogue)?.map(Arc::new),
         };
         let after = proposal.terms(&row, &catalogue)?;
         let preview = preview(&source, &catalogue, [before.as_deref(), Some(&after)], (id, day, cycle));

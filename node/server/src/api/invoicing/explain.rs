@@ -184,7 +184,7 @@ async fn entries(
                     version: version.version,
                     hash: version.hash.to_vec().into(),
                 };
-                parse(&version.document).map(|document| (out, document))
+                parse(&version.json()).map(|document| (out, document))
             })
         }
     }

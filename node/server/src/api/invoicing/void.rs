@@ -70,7 +70,7 @@ async fn corrected_contract(
     let read = move || {
         let replaced =
             versions.iter().rfind(|own| own.effective <= cycle).filter(|own| own.until.is_none_or(|end| cycle < end));
-        let replaced = replaced.and_then(|own| ContractDocument::from_json(&own.document).ok());
+        let replaced = replaced.and_then(|version| version.document().ok());
         let defaults = match &replaced {
             Some(own) => json!({ "effective": own.effective, "subscriptions": own.subscriptions }),
             None => json!({ "effective": cycle }),

@@ -113,7 +113,7 @@ fn bills_of(
     }
     if !own.bills.is_empty() {
         let contracts = month.contracts(root)?;
-        own.contracts = contracts.iter().map(|version| version.document.to_vec().into()).collect();
+        own.contracts = contracts.iter().map(|version| version.json().into_owned().into()).collect();
     }
     if !own.bills.is_empty() && !root.calendar().is_default() || with_shadow && root.settings().is_some() {
         own.hierarchy = root.hierarchy().document(Some(month.cycle())).canonical().into();

@@ -11,7 +11,6 @@ use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::party::BillToDocument;
 use reckoner_shard::base::time::{DAY, Timestamp};
 use reckoner_shard::contract::agreement::Agreements;
-use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::pricing::catalogue::{Catalogue, Plan, PlanFee, Sku};
 use reckoner_shard::pricing::rate::Tier;
@@ -160,7 +159,7 @@ impl Storefront {
         let (root, profile) = (self.root.clone(), self.view.profile(&self.root)?);
         let contracts = self.view.contracts(&root)?;
         let recipient = texts::on_worker(context, move || {
-            let contract = contracts.last().and_then(|version| ContractDocument::from_json(&version.document).ok());
+            let contract = contracts.last().and_then(|version| version.document().ok());
             Ok(profile.recipient(contract.as_ref().and_then(|contract| BillToDocument::of(&contract.bill_to, &root))))
         });
         let BillToDocument { address: lines, country, tax_id, city, postal_code, state, .. } = recipient.await?;

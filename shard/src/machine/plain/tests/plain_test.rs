@@ -102,7 +102,7 @@ fn what_is_refused_or_changes_nothing_leaves_a_customer_plain() {
     node.shard.ok(Command::Enrol(enrolment(&[("c0", 1)], Some(&standard(DISCOUNT, "")))));
     let before = node.shard.state.view().digest().slots;
     let (root, september, job) = (account("c0"), cycle("2024-09"), String::new());
-    let contract = node.shard.state.view().contracts(&root).unwrap()[0].document.to_vec();
+    let contract = node.shard.state.view().contracts(&root).unwrap()[0].json().into_owned();
     let directory = |root| Command::PutDirectory { account: account("c0"), root: account(root), periods: vec![ALWAYS] };
     for (command, expected) in [
         (Command::Cut { root: root.clone(), cycle: september, manual: true }, Err(Reason::CycleRunning)),

@@ -87,7 +87,7 @@ impl GrantRequest {
             }
             GrantRequest::Clause(grant) => grant.add_to(contract, shared, current).map(|()| grant.id.clone()),
             GrantRequest::TopUp { id, prepayment, amount, is_automatic } => {
-                if let Some(known) = contract.holdings.grants.top_ups.iter().find(|own| own.id == *id) {
+                if let Some(known) = contract.holdings.grants.top_ups.iter().find(|top_up| top_up.id == *id) {
                     let is_same = known.amount.parse().ok() == Some(*amount)
                         && prepayment.as_ref().is_none_or(|own| *own == known.prepayment);
                     return if is_same { Ok(known.prepayment.clone()) } else { Err(other_terms(id)) };

@@ -52,7 +52,7 @@ pub(in crate::machine) struct SplitContent {
     pub overrides: Option<Vec<String>>,
 }
 
-/// What of a contract is billed outside closes, so that it need not be read to know.
+/// The kinds of bill that a contract causes outside a close. They are stored, so that no check has to read it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AutomaticBills {
     /// It has subscriptions that are billed at once, or prepayments that are bought.

@@ -515,7 +515,7 @@ fn check_paid_ahead(row: &RootRow, before: &Hierarchy, next: &Hierarchy) -> Resu
         return Ok(());
     }
     let subscriptions = row.contracts.last().map(ContractVersion::subscriptions).unwrap_or_default();
-    for own in subscriptions.iter().filter(|own| paid.contains(&own.id)) {
+    for own in subscriptions.iter().filter(|subscription| paid.contains(&subscription.id)) {
         if let Some(account) = own.account.as_ref().or(own.payer.as_ref()).filter(is_gone) {
             let detail = format!(
                 "account '{account}' cannot be removed, because it has paid for subscription {} in advance; keep the \

@@ -77,8 +77,8 @@ impl RootRow {
         let Hierarchy { root, catalogue, first, close, grace, wave, .. } = &*self.hierarchy;
         let version = self.contracts.first().filter(|own| own.effective == *first && own.version == STANDARD_VERSION);
         let version = version.filter(|version| version.amends_until.is_none());
-        let standard =
-            version.and_then(|own| Some((StandardContract::of_filled(own.whole()?, root, *first)?, own.stages)));
+        let standard = version
+            .and_then(|version| Some((StandardContract::of_filled(version.whole()?, root, *first)?, version.stages)));
         let (shared, day) = standard.as_ref().map_or((0, 1), |((_, day), _)| (1, *day));
         let stages = standard.as_ref().map_or(0, |(_, stages)| *stages);
         let terms = (*close, *grace, wave.clone());

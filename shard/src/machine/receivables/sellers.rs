@@ -161,7 +161,7 @@ impl View {
     pub fn sales_of(&self, body: &BillBody, catalogue: &Catalogue, credited: Option<&Exchange>) -> Vec<Sale> {
         let agreements = || {
             let (contracts, hash) = (self.contracts(&body.root).ok()?, body.contract.as_ref()?.hash);
-            contracts.iter().find(|own| own.hash == hash).map(|version| version.agreements())
+            contracts.iter().find(|version| version.hash == hash).map(|version| version.agreements())
         };
         sales_of(body, catalogue, credited, || agreements().unwrap_or_default())
     }

@@ -79,6 +79,9 @@ def differences(recorded, found, path=""):
             found = in_recorded_form(found, recorded)
         skipped = VOLATILE | (VOLATILE_IN_ESTIMATES if recorded.get("status") == "estimate" else set())
         skipped |= {old for old, current in REMOVED_COPIES.items() if current in recorded}
+        if found.get("state") == "issued" and "cut_index" not in found:
+            # A close that ends after the upgrade archives its cycle at once.
+            skipped |= {"cut_index"}
         for key in recorded.keys() - skipped:
             yield from differences(recorded[key], found.get(key, "<missing>"), f"{path}.{key}")
     elif isinstance(recorded, list) and isinstance(found, list) and len(recorded) == len(found):

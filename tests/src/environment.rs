@@ -128,7 +128,7 @@ fn entry_step(group: GroupId, payload: &[u8]) -> Option<(&'static str, &'static 
     }
     let Ok(Entry::Commands { commands, .. }) = decode_entry(payload) else { return None };
     commands.iter().find_map(|command| match command {
-        Command::Cut { .. } | Command::CutPlain { .. } => Some(("cut", "cut-flushed")),
+        Command::CutDue { .. } | Command::Cut { .. } | Command::CutPlain { .. } => Some(("cut", "cut-flushed")),
         Command::Billed { .. } | Command::BilledPlain { .. } => Some(("billed", "billed-flushed")),
         Command::FreezeSlots { .. } => Some(("freeze", "freeze-flushed")),
         Command::ImportSlots { .. } => Some(("stage", "stage-flushed")),

@@ -10,6 +10,7 @@ use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::machine::invoicing::contents::ContentId;
+use reckoner_shard::machine::pages::issued_month::{MonthPages, ReaderMemory};
 use reckoner_shard::placement::slot_of;
 use tokio::time::timeout;
 
@@ -69,12 +70,24 @@ pub async fn verify(world: World) -> turmoil::Result {
                 world.violated(format!("{} does not get all bills of shard {}", machine.victim.name, shard.id()));
             }
             let cycle = CYCLE.parse().expect("a cycle");
-            match machine.bill(&ContentId { cycle, slot, hash: *hash }) {
-                Some(body) if blake3::hash(&body).as_bytes() == hash => (),
-                // Its node mends it once somebody reads it.
-                Some(_) if machine.has_spoilt_bills() => (),
-                Some(_) => world.violated(format!("{} holds another bill of {root}", machine.victim.name)),
-                None => world.violated(format!("{} lacks the bill of {root}", machine.victim.name)),
+            let Ok(read) = shard.view(Some(slot)).await else { continue };
+            let Some(data) = read.view.slot(slot) else { continue };
+            let stored = |id: &ContentId| machine.bill(id).map(Vec::from);
+            let has_bill = async || {
+                // Its node mends a damaged bill or page once somebody reads it.
+                if machine.has_spoilt_bills() {
+                    return read.view.contents_of(cycle).iter().all(|id| stored(id).is_some());
+                }
+                let pages = MonthPages::read(data, cycle, &stored);
+                let (month, mut memory) = (pages.by_customer(), ReaderMemory::default());
+                let customer = root.parse().ok().and_then(|name| read.view.root(&name).ok());
+                let bills = customer.and_then(|customer| month.bills(customer)).unwrap_or_default();
+                let mut bodies =
+                    bills.iter().filter_map(|bill| month.bytes(bill, context.catalogues.as_ref(), &mut memory));
+                bodies.any(|body| blake3::hash(&body).as_bytes() == hash)
+            };
+            if !world.comes_to(has_bill).await {
+                world.violated(format!("{} lacks the bill of {root}", machine.victim.name));
             }
         }
     }

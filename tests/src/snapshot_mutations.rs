@@ -2,8 +2,11 @@
 //! checksum made right again, as a machine would have written them that is wrong. The format is the product's
 //! (`shard/src/machine/encoding/snapshot.rs`).
 
+#[path = "../support/forgotten_cuts.rs"]
+mod forgotten_cuts;
+
 use prost::Message as _;
-use reckoner_shard::base::packed::{Pack as _, Unpacker};
+use reckoner_shard::base::packed::{Pack, Unpacker};
 use reckoner_shard::machine::encoding::snapshot::{FORMAT, HEADER_SECTION, ID_RUNS_SECTION};
 use reckoner_shard::machine::encoding::wire_state::{Producer, SlotPart};
 
@@ -26,12 +29,7 @@ pub fn stripped_fields(bug: ClusterBug) -> Option<fn(&mut SlotPart)> {
         ClusterBug::StaleNumbers => Some(|part| {
             part.rows.iter_mut().for_each(|rows| swap_first_two(rows));
         }),
-        ClusterBug::CutForgotten => Some(|part| {
-            part.roots.iter_mut().for_each(|root| drop(root.unpack()));
-            for cycles in part.roots.iter_mut().filter_map(|root| root.cycles.as_mut()) {
-                cycles.open -= u32::from(!cycles.cut.is_empty());
-            }
-        }),
+        ClusterBug::CutForgotten => Some(forgotten_cuts::forget_cuts),
         // Zigzag: one more of what was counted.
         ClusterBug::FlippedCounter => Some(|part| {
             if let Some(cells) = part.cells.first_mut() {

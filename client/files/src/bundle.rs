@@ -314,6 +314,7 @@ impl Bundle {
             drawn_later: self.drawn_later.clone(),
             year_terms: self.year_terms.iter().map(BundledTerms::read).collect::<Result<_, _>>()?,
             earlier: Vec::new(),
+            drawn: Default::default(),
             kind,
             until,
             least: None,

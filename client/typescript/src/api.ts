@@ -1299,7 +1299,7 @@ export interface Cycle {
   cycle: string;
   /** The state of the billing cycle: `open`, `grace`, `closing` or `issued`. */
   state: string;
-  /** The log index of the cycle's cutoff. Absent until the cutoff. */
+  /** The log index of the cycle's cutoff. Absent before the cutoff, and once the cycle is archived. */
   cut_index?: Int64;
   /** The time at which the grace period ends. Absent if the customer's cycles are closed manually. */
   grace_until?: Instant;

@@ -505,6 +505,7 @@ fn share(
         fold_turns: crate::base::workers::FoldTurns::default(),
         entry_turns: Default::default(),
         plain_writers: Default::default(),
+        raters: Default::default(),
         text_room: tokio::sync::Semaphore::new(crate::peers::resources::TEXT_ROOM_BYTES),
         backfill_turns: tokio::sync::Semaphore::new(crate::drive::admin::backfill::TURNS),
         machine: environment.machine,

@@ -23,6 +23,7 @@ use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::billing::body::codec;
 use reckoner_shard::machine::invoicing::contents::ContentId;
+use reckoner_shard::machine::pages::issued_month::{MonthPages, ReaderMemory};
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::record::UsageRecord;
 use tokio::sync::Notify;
@@ -322,12 +323,14 @@ async fn replicas(
             let (position, state) = replica.hash().await?;
             states.push((position.index, state));
             let read = replica.view(None).await?;
-            for (_, bill) in read.view.cycles(root)?.bills_of(cycle) {
+            let Some(data) = read.view.slot(slot_of(root.as_str())) else { continue };
+            let stored = |id: &ContentId| context.bills.get(id).ok().flatten().map(Vec::from);
+            let pages = MonthPages::read(data, cycle, &stored);
+            let month = pages.by_customer();
+            for bill in month.bills(read.view.root(root)?).unwrap_or_default() {
                 // The hash is taken again of the bytes that this node stored.
-                let id = ContentId { cycle, slot: slot_of(root.as_str()), hash: bill.body_hash };
-                if let Some(bytes) = context.bills.get(&id)? {
-                    hashes.push(*blake3::hash(&bytes).as_bytes());
-                }
+                let bytes = month.bytes(&bill, context.catalogues.as_ref(), &mut ReaderMemory::default());
+                hashes.extend(bytes.map(|bytes| *blake3::hash(&bytes).as_bytes()));
             }
         }
         let settled = states.iter().map(|state| state.0).collect::<BTreeSet<_>>().len() == 1;

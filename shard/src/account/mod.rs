@@ -6,7 +6,6 @@ pub mod document;
 pub mod end_date;
 mod etag;
 pub mod excerpt;
-pub(crate) mod packed_hierarchy;
 pub mod parts;
 mod single;
 pub mod transfer;

@@ -40,8 +40,14 @@ impl Hierarchy {
     }
 
     /// Whether the root is its only account and the only payer that it ever had.
-    pub(crate) fn is_single(&self) -> bool {
+    pub fn is_single(&self) -> bool {
         self.payers == std::slice::from_ref(&self.root) && matches!(&self.accounts[..], [only] if only.id == self.root)
+    }
+
+    /// Whether it is a [`Hierarchy::single`] account, in a wave or in none.
+    pub(crate) fn is_bare(&self) -> bool {
+        let Hierarchy { root, catalogue, first, close, grace, wave, .. } = self;
+        *self == Hierarchy::single(root, catalogue, *first, *close, *grace).in_wave(wave.clone())
     }
 
     /// Gives the hierarchy of a single account to another customer.

@@ -1,7 +1,6 @@
 //! What everything else is made of: ids, exact numbers, time, refusals. Nothing here knows of billing.
 
 pub mod bank_ids;
-pub(crate) mod block_bytes;
 pub mod calendar;
 pub mod e_invoice;
 pub mod e_invoice_profile;

@@ -247,6 +247,8 @@ pub enum Feature {
     TaxedZeroBills,
     /// A call stores the customer's holdings beside a shared base, instead of a whole contract.
     Holdings,
+    /// All customers are records of one form, and close by `CutDue` and `Billed`.
+    OneClose,
 }
 
 impl Feature {
@@ -272,7 +274,8 @@ impl Feature {
             | BankedCash
             | SingleCheckout
             | TaxedZeroBills
-            | Holdings => 4,
+            | Holdings
+            | OneClose => 4,
         }
     }
 }

@@ -8,7 +8,7 @@ use super::fold::ExpandedTerms;
 use super::fold_memory::FoldMemory;
 use super::input::{Counter, FoldError, FoldInput};
 use super::rating::attribute::{netted, prorata};
-use super::rating::rating_input::{CounterOrder, gather, sized_series, with_sizes};
+use super::rating::rating_input::{gather, sized_series, with_sizes};
 use super::rating::usage_stage::PricedSeries;
 use crate::base::id::{MeterId, SkuId};
 use crate::base::money::Money;
@@ -51,7 +51,7 @@ pub fn daily_costs(input: &FoldInput<'_>, final_bills: Option<&[BillBody]>) -> R
     let recorded = with_sizes(input, &sized, Vec::new());
     let mut counters = recorded.clone();
     let contract = terms.expanded.as_ref().or(input.contract.filter(|contract| contract.is_in_force(input.cycle)));
-    let gathered = gather(input, (contract, &terms.plans), (&mut counters, CounterOrder::Any), Vec::new())?;
+    let gathered = gather(input, (contract, &terms.plans), &mut counters, Vec::new())?;
     let priced = gathered.with_idle(&[], input).used;
 
     let mut allocation = Allocation { input, counters: &counters, costs: DailyCosts::new() };

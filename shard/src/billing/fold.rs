@@ -21,11 +21,12 @@ use super::input::{FoldError, FoldInput};
 use super::plans::fees::{self, Fees};
 use super::plans::grants::Grant;
 use super::plans::plan_terms::{PlanTerms, expand};
-use super::rating::rating_input::{CounterOrder, RatingInput, gather, sized_series, with_sizes};
+use super::rating::rating_input::{RatingInput, gather, sized_series, with_sizes};
 use super::rating::usage_stage::{ChargeContext, PricedSeries, UsageCharges, charge_in};
 use super::usage_lines::begin_drafts;
 use super::v3;
 use crate::base::money::Quantity;
+use crate::base::work_counts::RATINGS;
 use crate::contract::succession::Successions;
 use crate::contract::terms::{Clause, Contract};
 use crate::pricing::order::{Stage, StageSet};
@@ -68,21 +69,21 @@ impl<'a> ExpandedTerms<'a> {
         input: &FoldInput<'_>,
         memory: &mut FoldMemory,
     ) -> Result<(Vec<BillBody>, Vec<Quantity>), FoldError> {
-        fold_under((input, CounterOrder::Any), (self.expanded.as_ref().or(self.in_force), &self.plans), memory)
+        fold_under(input, (self.expanded.as_ref().or(self.in_force), &self.plans), memory)
     }
 }
 
 /// Folds under a contract that is in force and has its plans expanded.
 pub(super) fn fold_under<'a>(
-    (input, order): (&FoldInput<'a>, CounterOrder),
+    input: &FoldInput<'a>,
     (contract, plans): (Option<&'a Contract>, &'a PlanTerms),
     memory: &mut FoldMemory,
 ) -> Result<(Vec<BillBody>, Vec<Quantity>), FoldError> {
     let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
+    RATINGS.add();
     let sized = sized_series(input);
     let mut counters = with_sizes(input, &sized, memory.counters.take(input.counters.len()));
-    let order = if sized.is_empty() { order } else { CounterOrder::Any };
-    let gathered = gather(input, (contract, plans), (&mut counters, order), memory.used.take(input.counters.len()))?;
+    let gathered = gather(input, (contract, plans), &mut counters, memory.used.take(input.counters.len()))?;
     let subscriber = contract.filter(|contract| !contract.subscriptions.is_empty());
     let mut idle_series = gathered.homes(input);
     if let Some(contract) = subscriber {

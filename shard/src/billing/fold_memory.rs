@@ -20,8 +20,7 @@ pub(super) type SharedParts = (Arc<Dimensions>, Arc<str>);
 /// Starts empty, and serves one fold at a time.
 #[derive(Default)]
 pub(crate) struct FoldMemory {
-    /// For the caller's input, and for the fold's sorted copy.
-    pub input: Spare<Counter<'static>>,
+    /// For the fold's sorted copy of its input.
     pub(super) counters: Spare<Counter<'static>>,
     pub(super) used: Spare<PricedSeries<'static>>,
     pub(super) rating: StageMemory,

@@ -1,58 +1,77 @@
 //! The terms of a standard contract in one cycle, prepared once and then used for one customer after another. Preparing
 //! them costs more than the fold of a small customer.
 
+use std::sync::Arc;
+
 use super::body::bill::BillBody;
 use super::fold::fold_under;
 use super::fold_memory::FoldMemory;
 use super::input::{FoldError, FoldInput};
 use super::plans::plan_terms::{PlanTerms, expand};
-pub(crate) use super::rating::rating_input::CounterOrder;
 use crate::account::tree::Hierarchy;
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::base::rules::Rules;
 use crate::base::time::CycleId;
+use crate::contract::shared::merge::NO_OWN_CONTRACT;
 use crate::contract::terms::Contract;
 use crate::pricing::catalogue::Catalogue;
 
 /// The hierarchy, contract and plans of a customer with one account.
 pub(crate) struct PreparedTerms {
     pub hierarchy: Hierarchy,
-    /// In force, and with its plans expanded.
-    pub contract: Option<Contract>,
+    pub contract: Option<Arc<Contract>>,
+    /// The same with its plans expanded, if it is in force and has any.
+    expanded: Option<Contract>,
     plans: PlanTerms,
-    /// The positions of the clauses that name the customer as their payer.
-    payer_clauses: Vec<usize>,
+    /// In each of the two, the positions of the clauses that name the customer as their payer.
+    payer_clauses: [Vec<usize>; 2],
+    prepared_for: (Hash, CycleId, Rules),
 }
 
 impl PreparedTerms {
     pub fn new(
         hierarchy: Hierarchy,
-        contract: Option<Contract>,
+        mut contract: Option<Contract>,
         catalogue: &Catalogue,
         (cycle, rules): (CycleId, Rules),
     ) -> Self {
-        let contract = contract.filter(|contract| contract.is_in_force(cycle));
-        let (expanded, plans) =
-            contract.as_ref().and_then(|terms| expand(terms, catalogue, &hierarchy, (cycle, rules))).unzip();
-        let mut contract = expanded.or(contract);
-        let payer_clauses = contract.as_mut().map(Contract::clauses_paid_by_root).unwrap_or_default();
-        PreparedTerms { hierarchy, contract, plans: plans.unwrap_or_default(), payer_clauses }
+        let in_force = contract.as_ref().filter(|contract| contract.is_in_force(cycle));
+        let (mut expanded, plans) =
+            in_force.and_then(|terms| expand(terms, catalogue, &hierarchy, (cycle, rules))).unzip();
+        let payer_clauses = [&mut contract, &mut expanded]
+            .map(|form| form.as_mut().map(Contract::clauses_paid_by_root).unwrap_or_default());
+        let (contract, plans, prepared_for) =
+            (contract.map(Arc::new), plans.unwrap_or_default(), (catalogue.hash, cycle, rules));
+        PreparedTerms { hierarchy, contract, expanded, plans, payer_clauses, prepared_for }
     }
 
     /// Makes them the terms of another customer who started on the same day.
-    pub fn assign(&mut self, customer: &AccountId, contract_hash: Hash) {
+    pub fn assign(&mut self, customer: &AccountId, contract_hash: Option<Hash>) {
         self.hierarchy.rename_single(customer);
         self.plans.rename_subscriber(customer);
-        self.contract.iter_mut().for_each(|own| own.assign(customer, contract_hash, &self.payer_clauses));
+        let forms = self.contract.iter_mut().map(Arc::make_mut).chain(&mut self.expanded);
+        for (contract, paid) in forms.zip(&self.payer_clauses) {
+            let hash = contract_hash.filter(|_| contract.hash != NO_OWN_CONTRACT);
+            contract.assign(customer, hash.unwrap_or(NO_OWN_CONTRACT), paid);
+        }
     }
 
-    /// The same as [`super::fold::fold`], for an input with this hierarchy and contract.
-    pub fn fold<'a>(
-        &'a self,
-        input: (&FoldInput<'a>, CounterOrder),
-        memory: &mut FoldMemory,
-    ) -> Result<Vec<BillBody>, FoldError> {
-        fold_under(input, (self.contract.as_ref(), &self.plans), memory).map(|(bodies, _)| bodies)
+    /// The contract, and then its expanded form.
+    pub fn contracts_mut(&mut self) -> impl Iterator<Item = &mut Contract> {
+        self.contract.iter_mut().map(Arc::make_mut).chain(&mut self.expanded)
+    }
+
+    /// Whether an input has this very contract, and the catalogue and the cycle that it was expanded for.
+    pub fn fits(&self, input: &FoldInput<'_>) -> bool {
+        let contracts = self.contract.as_deref().zip(input.contract);
+        contracts.is_some_and(|(prepared, given)| std::ptr::eq(prepared, given))
+            && self.prepared_for == (input.catalogue.hash, input.cycle, input.rules)
+    }
+
+    /// The same as [`super::fold::fold`], for an input that [fits](PreparedTerms::fits).
+    pub fn fold(&self, input: &FoldInput<'_>, memory: &mut FoldMemory) -> Result<Vec<BillBody>, FoldError> {
+        let contract = self.expanded.as_ref().or(input.contract.filter(|contract| contract.is_in_force(input.cycle)));
+        fold_under(input, (contract, &self.plans), memory).map(|(bodies, _)| bodies)
     }
 }

@@ -1,8 +1,14 @@
 //! A standard contract: one text for any number of customers, with blanks for the customer and for the day on which it
 //! begins. Filled in, it is an ordinary contract to the byte, so bills, `verify` and `diff` know no second kind.
 
+use std::sync::Arc;
+
 use super::agreement::Agreements;
 use super::document::{ANY_CUSTOMER, ContractDocument};
+use super::holdings::base::BaseContract;
+use super::holdings::entries::Holdings;
+use super::holdings::memo::Memo;
+use super::holdings::split::SplitContract;
 use super::subscription::Subscriber;
 use super::terms::{Contract, Mechanism};
 use crate::base::hash::Hash;
@@ -14,10 +20,19 @@ use crate::base::time::{CycleId, DAY, Timestamp};
 /// Bytes of its canonical form: it is hashed for each of its customers at every close.
 pub const STANDARD_BYTES_MAX: usize = 16 << 10;
 
+/// By the hash of the text that was read.
+static STANDARDS: Memo<StandardContract> = Memo::new();
+
+/// By the standard contract and the customers' first cycle.
+static BASES: Memo<BaseContract> = Memo::new();
+
 /// A canonical contract with blanks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StandardContract {
     text: Box<str>,
+    /// Of the text.
+    pub hash: Hash,
+    pub(crate) document: ContractDocument,
     /// Each with the position at which it stands in the text, in order.
     blanks: Vec<(usize, Blank)>,
     /// First cycle that it no longer governs.
@@ -97,13 +112,43 @@ impl StandardContract {
         let payment_days = BillToDocument::of(&document.bill_to, &document.root).and_then(|own| own.payment_days);
         let agreements = Agreements::of(&document.agreements);
         Ok(StandardContract {
+            hash: blake3::hash(text.as_bytes()).into(),
             text: text.into(),
             blanks,
             until: document.until,
+            document,
             names_payer: payers > 0,
             payment_days,
             agreements,
         })
+    }
+
+    /// The same, but a text that was read recently is not read again.
+    pub fn shared(bytes: &[u8]) -> Result<Arc<StandardContract>, Refusal> {
+        let key = blake3::hash(bytes).into();
+        let read = || Ok(STANDARDS.insert(key, Arc::new(StandardContract::read(bytes)?), bytes.len()));
+        STANDARDS.get(&key).map_or_else(read, Ok)
+    }
+
+    /// The base of the customers who start in a cycle. `None` if each has its own, because a clause names it.
+    pub(crate) fn base(&self, first: CycleId) -> Option<Arc<BaseContract>> {
+        let key = blake3::Hasher::new().update(&self.hash).update(&first.ordinal().to_le_bytes()).finalize().into();
+        let split = || {
+            let base = SplitContract::of(ContractDocument { effective: first, ..self.document.clone() }).base;
+            BASES.insert(key, base, self.text.len())
+        };
+        (!self.names_payer).then(|| BASES.get(&key).unwrap_or_else(split))
+    }
+
+    /// One customer's contract in the form that calls change. `None` if it has no shared [base](Self::base).
+    pub(crate) fn split(&self, customer: &AccountId, (first, since): (CycleId, Timestamp)) -> Option<SplitContract> {
+        let (base, mut subscriptions) = (self.base(first)?, self.document.subscriptions.clone());
+        for subscription in &mut subscriptions {
+            (subscription.account, subscription.from) = (Some(customer.clone()), since);
+        }
+        let (agreements, (clauses, positions, grants)) = (self.document.agreements.clone(), Default::default());
+        let holdings = Holdings { root: customer.clone(), subscriptions, clauses, positions, grants, agreements };
+        Some(SplitContract { base, holdings })
     }
 
     /// The standard contract that a canonical contract was filled in from, if there is one, and the day in the
@@ -185,7 +230,12 @@ pub struct StartDates {
 
 impl StartDates {
     pub fn of(since: Timestamp) -> StartDates {
-        StartDates { cycle: format!("\"{}\"", since.cycle()), day: format!("\"{since}\"") }
+        StartDates::new(since.cycle(), since)
+    }
+
+    /// With a billing day, the start can be in the month after the one that names the `first` cycle.
+    pub fn new(first: CycleId, since: Timestamp) -> StartDates {
+        StartDates { cycle: format!("\"{first}\""), day: format!("\"{since}\"") }
     }
 }
 

@@ -2,7 +2,7 @@
 //! so the leader refuses before it proposes what the machine could only halt at, wait for without end, or answer after
 //! a long time. What a command does to the state, and most reasons why it is refused, are known where it is applied.
 
-use super::command::{COMMANDS_MAX, Command, DOCUMENT_BYTES_MAX};
+use super::command::{COMMANDS_MAX, CUTS_MAX, Command, DOCUMENT_BYTES_MAX};
 use super::customers::enrolment::{ENROLLED_MAX, ENROLMENTS_MAX};
 use super::query::View;
 use super::records::ArchiveCommand;
@@ -37,6 +37,11 @@ pub fn check(commands: &[Command], proposer: Proposer, supports: u32) -> Result<
         return Err(Refusal::new(Reason::LimitReached, detail));
     }
     check_enrolments(commands)?;
+    let cuts = commands.iter().map(|command| if let Command::CutDue { cuts, .. } = command { cuts.len() } else { 0 });
+    if cuts.sum::<usize>() > CUTS_MAX {
+        let detail = format!("a log entry closes at most {CUTS_MAX} customers; split them into several requests");
+        return Err(Refusal::new(Reason::LimitReached, detail));
+    }
     commands.iter().try_for_each(|command| {
         if proposer == Proposer::Caller && is_leaders_own(command) {
             let detail = "this command is internal to the shard leader and cannot be requested by a caller";

@@ -59,14 +59,8 @@ impl State {
             Entry::NotedUsage { batch, ref notes, .. } => Outcome::Usage(self.ingest(batch, notes, &mut effects)),
             Entry::Commands { generation, ref commands, .. } => {
                 let one = |command| {
-                    let mut done = self.command_as_part(command, generation, &mut effects);
-                    // Nobody knows whose bill broke the entry off. Billed one by one, only that customer is halted.
-                    if let (Command::BilledPlain { slot, cycle, cut, .. }, Err(refusal)) = (command, &done)
-                        && refusal.reason == Reason::HierarchyHalted
-                    {
-                        let without = Command::BilledPlain { slot: *slot, cycle: *cycle, cut: *cut, bills: Vec::new() };
-                        done = self.command_as_part(&without, generation, &mut effects);
-                    }
+                    let done = self.command_as_part(command, generation, &mut effects);
+                    let done = done.or_else(|refusal| self.bill_singly((command, refusal), generation, &mut effects));
                     done.map_or_else(CommandOutcome::Refused, CommandOutcome::Done)
                 };
                 let outcomes = commands.iter().map(one).collect();
@@ -76,6 +70,7 @@ impl State {
                 Outcome::Commands(outcomes)
             }
         };
+        self.slots.finish_edits();
         Ok(EntryResult { outcome: encode_outcome(&outcome), effects })
     }
 
@@ -90,9 +85,36 @@ impl State {
         let work = |state: &mut State| {
             let done = state.command(command, generation, effects);
             state.keep_plain();
+            state.slots.finish_edits();
             done
         };
-        self.part(|_| roots_of_command(command), work).inspect_err(|_| effects.truncate(before))
+        let is_batch = matches!(command, Command::Billed { roots, .. } if roots.len() > 1);
+        let roots = |state: &State| match is_batch && supports(state.machine, Feature::OneClose) {
+            true => Vec::new(),
+            false => roots_of_command(command),
+        };
+        self.part(roots, work).inspect_err(|_| effects.truncate(before))
+    }
+
+    /// Nobody knows whose bill has broken a batch off. If they are billed one by one, only that customer is halted.
+    fn bill_singly(
+        &mut self,
+        (command, refusal): (&Command, Refusal),
+        generation: u32,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Done, Refusal> {
+        match *command {
+            _ if refusal.reason != Reason::HierarchyHalted => Err(refusal),
+            Command::BilledPlain { slot, cycle, cut, .. } => {
+                self.command_as_part(&Command::BilledPlain { slot, cycle, cut, bills: Vec::new() }, generation, effects)
+            }
+            Command::Billed { slot, ref roots } if roots.len() > 1 && supports(self.machine, Feature::OneClose) => {
+                let alone = roots.iter().map(|billed| Command::Billed { slot, roots: vec![billed.clone()] });
+                let outcomes = Vec::from_iter(alone.map(|command| self.command_as_part(&command, generation, effects)));
+                outcomes.into_iter().find(Result::is_ok).unwrap_or(Err(refusal))
+            }
+            _ => Err(refusal),
+        }
     }
 
     fn command(&mut self, command: &Command, generation: u32, effects: &mut Vec<Effect>) -> Result<Done, Refusal> {
@@ -183,6 +205,19 @@ impl State {
             Command::HoldCatalogue { hash, .. } => Ok(self.release_catalogue(hash)),
 
             // These commands close, bill and store cycles.
+            Command::Cut { .. }
+            | Command::CutPlain { .. }
+            | Command::BilledPlain { .. }
+            | Command::Compact { .. }
+            | Command::StoreCycle { .. }
+                if supports(self.machine, Feature::OneClose) =>
+            {
+                Err(Refusal::new(Reason::ResourceExhausted, "the shard has just been upgraded; try again"))
+            }
+            Command::CutDue { .. } if !supports(self.machine, Feature::OneClose) => {
+                Err(Refusal::new(Reason::ResourceExhausted, "the shard is being upgraded; try again"))
+            }
+            Command::CutDue { cuts, manual } => self.cut_due(cuts, *manual, effects),
             Command::Cut { root, cycle, manual } => self.cut(root, *cycle, *manual, effects),
             Command::StartBillingRun { root, cycle, cause } => self.start_run(root, *cycle, cause, effects),
             Command::Billed { slot, roots } => self.billed(*slot, roots, generation, effects),
@@ -244,9 +279,8 @@ impl State {
         if !checked_vat_ids && Rules::of(version).checks_vat_ids {
             self.check_stored_addresses();
         }
-        if supports(version, Feature::PackedCustomers) {
-            self.start_packing();
-        }
+        self.slots.finish_edits();
+        self.slots.iter_mut().flatten().for_each(|live| live.upgrade_customers(version));
         self.recount_ids();
         self.resume_halted();
         Done::Changed
@@ -316,6 +350,7 @@ pub(super) fn roots_of_command(command: &Command) -> Vec<AccountId> {
         | Command::ActivateCatalogue { .. }
         | Command::HoldCatalogue { .. }
         | Command::Enrol(_)
+        | Command::CutDue { .. }
         | Command::CutPlain { .. }
         | Command::BilledPlain { .. }
         | Command::GrantNumbers(_)

@@ -15,6 +15,7 @@ use crate::base::id::{AccountId, CatalogueName, Currency, GroupName, MeterId, Pr
 use crate::base::money::Money;
 use crate::base::profile::ProfileChange;
 use crate::base::refusal::Refusal;
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::billing::invoicing::cycle::{BillHash, Inputs, Posting};
 use crate::billing::invoicing::kind::Cause;
@@ -29,6 +30,8 @@ use crate::usage::id_runs::IdFindings;
 /// Commands of one entry that a leader proposes: what one step of a job may carry at once without holding up usage
 /// behind it.
 pub const COMMANDS_MAX: usize = 4_096;
+/// Cutoffs of one entry.
+pub const CUTS_MAX: usize = 2_048;
 /// Bytes of one document inside a command: it must fit one message between peers.
 pub const DOCUMENT_BYTES_MAX: usize = 32 << 20;
 
@@ -59,7 +62,7 @@ pub enum Command {
     /// As `PutContract`, for a version that may change closed cycles. Each of them gets a correction. From machine
     /// version 4 on.
     BackdateContract { document: Vec<u8>, job: String },
-    /// Creates plain customers, in any slots of the shard.
+    /// Creates customers of one account, in any slots of the shard.
     Enrol(Enrolment),
     /// Changes some fields of a customer's profile.
     UpdateProfile { root: AccountId, change: Box<ProfileChange> },
@@ -84,13 +87,15 @@ pub enum Command {
     },
     /// A catalogue version governs cycles from `effective` on. Its compiled form is handed in beside the entry.
     ActivateCatalogue { name: CatalogueName, version: u64, hash: Hash, effective: CycleId },
-    /// From this entry's index on, usage for the cycle is late. `manual`: asked for by hand, so grace may be cut short.
+    /// Cuts a cycle of each customer, in any slots of the shard. From this entry's index on, usage for it is late.
+    /// `manual`: asked for by hand, so grace may be cut short. From machine version 4 on.
+    CutDue { cuts: Vec<(AccountId, CycleId)>, manual: bool },
+    /// As `CutDue`, for one customer. Machine version 4 rejects it, and the four commands after `Billed`.
     Cut { root: AccountId, cycle: CycleId, manual: bool },
     /// From this entry on what is known of the cycle is being billed outside its close, or what its cause takes of it.
     StartBillingRun { root: AccountId, cycle: CycleId, cause: Cause },
     /// A majority agrees on the bills of these cut cycles and billing runs and keeps them with their counters. Each
-    /// bill gets its number, its time and the hash of the payer's bill before; the counters of a cut cycle leave
-    /// memory.
+    /// bill gets its number, its time and the hash of the payer's bill before; a cut cycle leaves memory.
     Billed { slot: Slot, roots: Vec<BilledRoot> },
     /// As `Cut`, for the plain customers of a slot whose oldest open cycle it is.
     CutPlain { slot: Slot, cycle: CycleId, manual: bool },
@@ -149,6 +154,14 @@ pub enum Command {
 }
 
 impl Command {
+    /// The cutoff of one customer's cycle, as a machine version takes it.
+    pub fn cut(machine: u32, root: AccountId, cycle: CycleId, manual: bool) -> Command {
+        match supports(machine, Feature::OneClose) {
+            true => Command::CutDue { cuts: vec![(root, cycle)], manual },
+            false => Command::Cut { root, cycle, manual },
+        }
+    }
+
     /// The command with a condition, unless `etags` is empty.
     #[doc(hidden)]
     pub fn if_match(self, root: &AccountId, etags: &str) -> Command {
@@ -384,8 +397,11 @@ pub struct BilledRoot {
     pub postings: Vec<Posting>,
     /// Where they are not the bills of the cycle's close: the entry of the billing run.
     pub run: Option<u64>,
-    /// Hash of the counters that they were made of, which are kept beside them; a refund has none.
+    /// Hash of the counters that they were made of, which are kept beside them. A refund has none, and neither has a
+    /// close that goes into a page.
     pub archive: Option<Hash>,
+    /// The bodies of a close that goes into a page, one for each bill. From machine version 4 on.
+    pub bodies: Vec<Vec<u8>>,
     /// The number of series without a charge, if a closed cycle was rated. From machine version 2 on.
     pub unpriced: Option<u32>,
     /// Why there are none and can be none: then all else is empty, and the cut or the billing run is taken back.
@@ -423,6 +439,8 @@ pub enum Done {
         at: Timestamp,
         ended_grace: bool,
     },
+    /// Of several cutoffs, the rejected ones by position. A `CutDue` of one customer has the outcome of a `Cut`.
+    Cuts(Vec<(u32, Refusal)>),
     /// Customers by their positions in the command, in order. Those in neither list were created.
     Enrolled {
         same: Vec<u32>,

@@ -12,12 +12,12 @@ use std::sync::Arc;
 
 use super::apply::EntryResult;
 use super::command::{BatchVerdict, Halt, Outcome, UndonePart};
-use super::customers::root_row::halted_since;
 use super::encoding::codec::encode_outcome;
 use super::encoding::snapshot::SlotsReader;
 use super::encoding::snapshot_slot::write_slot_with_checksums;
 use super::metering::target::account_of;
 use super::query::View;
+use super::record::root_row::halted_since;
 use super::state::{Blobs, LiveSlot, SlotData, State};
 use crate::base::id::{AccountId, Slot};
 use crate::base::refusal::{Reason, Refusal};
@@ -93,7 +93,7 @@ impl State {
 
     /// Makes everything as a view has it; slots that were not written to since stay.
     fn put_back(&mut self, before: &View) {
-        for (number, entry) in (0..).zip(&mut self.slots) {
+        for (number, entry) in (0..).zip(self.slots.iter_mut()) {
             let copy = before.slots.get(&number);
             let is_same = match (entry.as_ref(), copy) {
                 (Some(live), Some(copy)) => live.is_still(copy),
@@ -126,7 +126,7 @@ impl State {
     pub(super) fn resume_halted(&mut self) {
         self.retry_unbillable(|_| true);
         for live in self.slots.iter_mut().flatten() {
-            let halted = live.data.roots.unpacked().filter(|(_, row)| row.halted.is_some());
+            let halted = live.data.roots.exceptional().filter(|(_, row)| row.halted.is_some());
             let halted: Vec<u32> = halted.map(|(number, _)| number).collect();
             if !halted.is_empty() {
                 live.thaw();
@@ -134,7 +134,6 @@ impl State {
             for number in halted {
                 live.row_mut(number).halted = None;
                 live.opens[number as usize] = live.data.roots[number].open_ordinal();
-                live.due.changed(number);
             }
         }
     }
@@ -163,7 +162,7 @@ fn words(panic: &(dyn Any + Send)) -> String {
 impl View {
     /// Halted hierarchies, with the entries at which they were.
     pub fn halted(&self) -> Vec<(Slot, AccountId, u64)> {
-        let rows = self.slots.values().flat_map(|slot| slot.roots.unpacked().map(|(_, row)| (slot.slot, row)));
+        let rows = self.slots.values().flat_map(|slot| slot.roots.exceptional().map(|(_, row)| (slot.slot, row)));
         rows.filter_map(|(slot, row)| Some((slot, row.hierarchy.root.clone(), row.halted?))).collect()
     }
 }
@@ -171,7 +170,7 @@ impl View {
 impl SlotData {
     /// Cycles whose bills could not be made, with their customers and the reasons.
     pub fn unbillable(&self) -> impl Iterator<Item = (&AccountId, CycleId, &str)> {
-        self.roots.unpacked().flat_map(|(_, row)| {
+        self.roots.exceptional().flat_map(|(_, row)| {
             row.cycles.unbillable.iter().map(|(cycle, failure)| (&row.hierarchy.root, *cycle, &*failure.reason))
         })
     }

@@ -1,15 +1,16 @@
 //! An error of the program, injected on purpose: its entry is applied part by part, one hierarchy stands still, and all
 //! others go on, those of its own slot too.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::command::*;
 use super::encoding::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use super::invoicing::due::DueStep;
-use super::plain::plain_fold::DoubleFold;
 use super::records::ArchiveCommand;
 use super::state::State;
 use super::tests::test_shard::*;
+use super::v3::plain_fold::DoubleFold;
 use crate::base::refusal::Reason;
 use crate::base::rules::MACHINE_VERSION;
 use crate::placement::slot_of;
@@ -28,8 +29,8 @@ fn odd_usage(state: &State) -> bool {
 
 /// What follows from a contract.
 fn any_contract(state: &State) -> bool {
-    let mut rows = state.slots.iter().flatten().flat_map(|live| live.data.roots.exceptions());
-    rows.any(|(_, row)| !row.contracts.is_empty())
+    let mut rows = state.slots.iter().flatten().flat_map(|live| live.data.roots.iter());
+    rows.any(|customer| !customer.row().contracts.is_empty())
 }
 
 /// A hierarchy that lives in the slot of `acme` too.
@@ -139,7 +140,7 @@ fn a_command_that_panics_halts_its_hierarchy_alone() {
 
 #[test]
 fn plain_customers_whose_bills_break_an_entry_off_are_billed_one_by_one() {
-    let (mut shard, slot, september) = (TestShard::new(), slot_of("acme"), cycle("2024-09"));
+    let (mut shard, slot, september) = (TestShard::under(3, 1 << 20), slot_of("acme"), cycle("2024-09"));
     shard.ok(Command::Enrol(enrolment(&[("acme", 1), (&neighbour(), 1)], None)));
     shard.stamp = september.end();
     shard.ok(Command::CutPlain { slot, cycle: september, manual: true });
@@ -155,4 +156,20 @@ fn plain_customers_whose_bills_break_an_entry_off_are_billed_one_by_one() {
     assert_eq!(shard.state.plain_due(shard.stamp), []);
     let due: Vec<DueStep> = shard.state.due(shard.stamp, 9).into_iter().map(|due| due.step).collect();
     assert_eq!(due, [DueStep::Bill { run: None }, DueStep::Bill { run: None }]);
+}
+
+#[test]
+fn a_cut_that_panics_halts_one_customer_of_its_batch() {
+    let (mut shard, september) = (shard(), cycle("2024-09"));
+    shard.stamp = september.end();
+    let cuts = [neighbour().as_str(), "acme", "globex"].map(|name| (account(name), september)).to_vec();
+    let acme_is_cut = |state: &State| {
+        let mut customers = state.slots.iter().flatten().flat_map(|live| live.data.roots.iter());
+        customers.any(|customer| customer.name().as_str() == "acme" && customer.closing().is_some())
+    };
+    let entry = encode_commands(shard.stamp, 1, &[Command::CutDue { cuts, manual: true }]);
+    let (_, undone) = halted(&mut shard, acme_is_cut, entry);
+    assert_eq!(undone.iter().flat_map(|part| part.roots.clone()).collect::<Vec<_>>(), [account("acme")]);
+    let due = BTreeSet::from_iter(shard.state.due(shard.stamp, 9).into_iter().map(|due| due.root));
+    assert_eq!(due, BTreeSet::from([account("globex"), account(&neighbour())]));
 }

@@ -7,8 +7,9 @@ pub mod encoding;
 pub mod invoicing;
 pub mod metering;
 pub mod moves;
-pub mod plain;
+pub mod pages;
 pub mod receivables;
+pub mod record;
 #[cfg(test)]
 mod tests;
 
@@ -28,10 +29,12 @@ pub mod query;
 #[doc(hidden)]
 pub mod records;
 pub mod simulate;
+mod slot_table;
 pub mod state;
 pub mod takeover;
 pub mod totals;
-mod v3;
+#[doc(hidden)]
+pub mod v3;
 
 #[cfg(test)]
 mod halted_test;

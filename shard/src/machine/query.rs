@@ -5,10 +5,10 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::customers::roots::Root;
 use super::invoicing::fold_source::FoldCounter;
 use super::metering::epochs::Epochs;
 use super::moves::migration_table::SlotMigrations;
+use super::record::customer::Customer;
 use super::records::Outbox;
 use super::state::{
     CatalogueVersion, ContractVersion, Home, Identity, MeterRow, PendingCatalogue, RootRow, SlotData, State,
@@ -21,7 +21,6 @@ use crate::base::money::{Quantity, SCALE};
 use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Timestamp};
 use crate::base::wide::power_of_ten;
-use crate::billing::fold_memory::share;
 use crate::billing::invoicing::cycle::{Cycles, Status};
 use crate::placement::slot_of;
 use crate::pricing::catalogue::{Catalogue, MeterIndex};
@@ -52,7 +51,7 @@ pub struct View {
     /// By slot number; those that were ever written, or the one asked for.
     pub slots: BTreeMap<u16, Arc<SlotData>>,
     /// Stands in for a hierarchy's row where a reader has expanded it, or recalled stored cycles of it.
-    pub(super) recalled: Option<Root>,
+    pub(super) recalled: Option<Customer>,
     /// The bodies and archives of those cycles that nothing but their pages hold, by hash.
     pub recalled_contents: BTreeMap<Hash, Vec<u8>>,
 }
@@ -77,7 +76,7 @@ pub struct UsageLine {
 impl State {
     /// A cheap, immutable picture of the whole shard: what was not written since the last one is shared with it.
     pub fn view(&mut self) -> View {
-        let slots = self.slots.iter_mut().flatten().map(|live| (live.data.slot.0, live.freeze())).collect();
+        let slots = self.slots.iter_unedited().map(|live| (live.data.slot.0, live.freeze())).collect();
         View { outbox: self.outbox.clone(), ..self.view_with(slots) }
     }
 
@@ -163,12 +162,11 @@ impl SlotData {
     }
 
     /// Adds the counters of some series in a cycle that is in memory, as a fold under that catalogue takes them.
-    /// Their dimensions are taken from the end of `spare` where those are the same.
     pub(super) fn add_counters(
         &self,
         series: impl Iterator<Item = u32>,
         (cycle, catalogue): (CycleId, &Catalogue),
-        (counters, spare): (&mut Vec<FoldCounter>, &mut Vec<Arc<Dimensions>>),
+        counters: &mut Vec<FoldCounter>,
     ) {
         // Series of one meter often follow each other.
         let mut latest: Option<(u16, MeterIndex, bool)> = None;
@@ -190,7 +188,7 @@ impl SlotData {
             let account = &self.series.members[row.member as usize].account;
             let mut next = Some(first);
             while let Some((bucket, SideCell { value, records })) = next {
-                let series = SeriesKey { account: account.clone(), dimensions: share(&metric.dimensions, spare.pop()) };
+                let series = SeriesKey { account: account.clone(), dimensions: metric.dimensions.clone() };
                 let observations = std::mem::take(&mut observations);
                 counters.push(FoldCounter { series, meter, bucket, value, records, observations });
                 next = cells.next();
@@ -215,8 +213,8 @@ impl View {
         self.slot(slot_of(root.as_str())).ok_or_else(|| unknown_root(root))
     }
 
-    /// A hierarchy in either form; UNKNOWN_CUSTOMER where it is not here.
-    pub fn root(&self, root: &AccountId) -> Result<&Root, Refusal> {
+    /// UNKNOWN_CUSTOMER where it is not here.
+    pub fn root(&self, root: &AccountId) -> Result<&Customer, Refusal> {
         if let Some(recalled) = self.recalled.as_ref().filter(|recalled| recalled.name() == root) {
             return Ok(recalled);
         }
@@ -261,12 +259,10 @@ impl View {
         Some((root, slot))
     }
 
-    /// Builds the full row of a plain customer once, instead of for each question about it.
+    /// Decodes a customer once, instead of for each question about it.
     #[doc(hidden)]
     pub fn expand(&mut self, root: &AccountId) -> Result<(), Refusal> {
-        if let Some(plain) = self.root(root)?.plain() {
-            self.recalled = Some(Root::Exception(Arc::new(plain.row())));
-        }
+        self.recalled = Some(self.root(root)?.expanded());
         Ok(())
     }
 
@@ -278,16 +274,6 @@ impl View {
     /// Every root here, with its slot, by slot and name.
     pub fn roots(&self) -> impl Iterator<Item = (Slot, &AccountId)> {
         self.slots.values().flat_map(|slot| slot.roots.by_name().iter().map(move |(root, _)| (slot.slot, root)))
-    }
-
-    /// The roots that are no plain customers, by slot.
-    pub fn exceptions(&self) -> impl Iterator<Item = &Root> {
-        self.slots.values().flat_map(|slot| slot.roots.not_plain().map(|(_, root)| root))
-    }
-
-    /// Whether a cycle of a hierarchy was closed while it was a plain customer.
-    pub fn was_plain(&self, root: &AccountId, cycle: CycleId) -> bool {
-        self.root(root).is_ok_and(|root| root.was_plain(cycle))
     }
 
     /// The next roots after one, or the first, by name; `most` of them at most.
@@ -338,8 +324,7 @@ impl View {
 
     /// How much a fold of a hierarchy has to look at: its series, and its accounts. 0 where it is not here.
     pub fn fold_size(&self, root: &AccountId) -> usize {
-        let row = self.root_row(root);
-        row.map_or(0, |row| row.series as usize + row.hierarchy.accounts().len())
+        self.root(root).map_or(0, |customer| customer.series() as usize + customer.settings().accounts().len())
     }
 
     /// Whether bills of a hierarchy are being computed: others wait for a moment.

@@ -1,7 +1,7 @@
 //! State: the tables of one shard, by slot, and nothing that could be computed from them except look-ups. What changes
 //! them lives in [`super::apply`] and the files that it calls.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use super::authorization::holds::{HoldTable, UnheldRecords};
@@ -9,8 +9,6 @@ pub use super::command::CatalogueVersion;
 use super::command::{FileProgress, Halt, UndonePart};
 pub use super::customers::contract_version::{AutomaticBills, ContractVersion};
 use super::customers::profile_table::ProfileTable;
-pub use super::customers::root_row::{RootRow, governing, newest};
-use super::customers::roots::Roots;
 use super::encoding::wire_state;
 use super::invoicing::cycle_terms::CycleTerms;
 use super::invoicing::timetable::Timetable;
@@ -21,8 +19,13 @@ use super::moves::level_outbox::LevelOutbox;
 use super::moves::migration_table::SlotMigrations;
 use super::moves::transfer_table::Transfers;
 use super::numbering::register::NumberRegister;
-use super::plain::plain_root::{PlainRoot, Profiles};
+use super::pages::page_list::PageEntry;
+use super::record::customer::Customer;
+pub use super::record::root_row::{RootRow, governing, newest};
+use super::record::roots::Roots;
 use super::records::Outbox;
+use super::slot_table::SlotTable;
+use super::v3::cohorts::{Cohorts, Promotion};
 use crate::account::directory::{ALWAYS, Directory, Membership};
 use crate::base::calendar::Calendar;
 use crate::base::hash::Hash;
@@ -33,7 +36,7 @@ use crate::base::sorted_map::SortedMap;
 use crate::base::time::{CycleId, Timestamp};
 use crate::books::storage::slot_books::SlotBooks;
 use crate::contract::terms::Contract;
-use crate::placement::{SLOTS, SlotRange, slot_of};
+use crate::placement::{SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
 use crate::usage::counter::Counters;
 use crate::usage::deduplication::{Deduplication, DeduplicationIndex};
@@ -115,7 +118,7 @@ pub struct SlotData {
     /// `None` until usage is authorized.
     pub(super) holds: Option<Arc<HoldTable>>,
     pub homes: SortedMap<ProducerId, Home>,
-    /// Without plain customers, who are their own roots: see [`SlotData::memberships`].
+    /// Without unlisted customers, who are their own roots: see [`SlotData::memberships`].
     pub(super) directory: Directory,
     /// `None`: no account ever moved.
     pub(super) transfers: Option<Arc<Transfers>>,
@@ -124,11 +127,11 @@ pub struct SlotData {
     /// What billing runs froze of hierarchies' counters, by root number, until its bills are agreed on.
     pub(super) frozen: Arc<BTreeMap<u32, FrozenCounters>>,
     /// Pages of history, by cycle and then oldest first ([`super::invoicing::history`]).
-    pub(super) pages: Arc<Vec<(CycleId, Hash)>>,
-    /// How many bills each cycle gave to plain customers.
-    pub(super) plain_bills: Arc<BTreeMap<CycleId, u64>>,
+    pub(super) pages: Arc<Vec<PageEntry>>,
+    /// How many bills the close of each cycle has issued. Before machine version 4, only to plain customers.
+    pub(super) closing_bills: Arc<BTreeMap<CycleId, u64>>,
     /// The shadow bills among them, from machine version 3 on.
-    pub(super) plain_shadow_bills: Arc<BTreeMap<CycleId, u64>>,
+    pub(super) shadow_bills: Arc<BTreeMap<CycleId, u64>>,
     /// What its payers owe and have paid, and its events.
     pub books: Arc<SlotBooks>,
     /// Its reserved and used invoice numbers.
@@ -167,8 +170,8 @@ impl SlotData {
             level_records: None,
             frozen: Arc::default(),
             pages: Arc::default(),
-            plain_bills: Arc::default(),
-            plain_shadow_bills: Arc::default(),
+            closing_bills: Arc::default(),
+            shadow_bills: Arc::default(),
             books: Arc::default(),
             numbers: Arc::default(),
             hash: OnceLock::new(),
@@ -182,15 +185,22 @@ impl SlotData {
 
     /// Every time of an account whose own slot this is, in order.
     pub fn memberships(&self, account: &AccountId) -> Vec<Membership> {
-        match self.is_plain(account) {
+        match self.unlisted(account).is_some() {
             true => vec![Membership { root: account.clone(), period: ALWAYS }],
             false => self.directory.memberships(account).to_vec(),
         }
     }
 
-    /// Whether an account is a plain customer.
-    pub(super) fn is_plain(&self, account: &AccountId) -> bool {
-        self.roots.number_of(account).is_some_and(|number| self.roots[number].plain().is_some())
+    /// The number of the customer that has this name without a directory entry.
+    pub(super) fn unlisted(&self, account: &AccountId) -> Option<u32> {
+        self.roots.number_of(account).filter(|number| self.roots[*number].is_unlisted())
+    }
+
+    /// Gives an unlisted customer its directory entry.
+    pub(super) fn list(&mut self, number: u32) {
+        let name = self.roots[number].name();
+        self.directory.put(name, name, &[ALWAYS]).expect("nobody else has an unlisted customer's account");
+        self.roots.set_unlisted(number, false);
     }
 
     /// Whether a customer's personal data has been erased.
@@ -241,8 +251,8 @@ impl SlotData {
             level_records: self.level_records.clone(),
             frozen: self.frozen.clone(),
             pages: self.pages.clone(),
-            plain_bills: self.plain_bills.clone(),
-            plain_shadow_bills: self.plain_shadow_bills.clone(),
+            closing_bills: self.closing_bills.clone(),
+            shadow_bills: self.shadow_bills.clone(),
             books: self.books.clone(),
             numbers: self.numbers.clone(),
             hash: OnceLock::new(),
@@ -314,44 +324,36 @@ impl LiveSlot {
         self.writes += 1;
     }
 
-    /// A hierarchy to be changed. A plain customer becomes an exception by that: it gets a row and a directory entry.
+    /// A customer to be changed by the current command.
     pub fn row_mut(&mut self, number: u32) -> &mut RootRow {
-        if let Some(plain) = self.data.roots[number].plain() {
-            let name = plain.name.clone();
-            self.data.directory.put(&name, &name, &[ALWAYS]).expect("nobody else has a plain customer's account");
-            self.due.changed(number);
-        } else if self.data.roots.row(number).cycles.has_ended() {
-            // No further close makes the scheduler notice its late usage.
-            self.due.changed(number);
-        }
+        self.data.leave_cohort(number);
         self.data.roots.row_mut(number)
     }
 
-    /// Makes an exception a plain customer again.
-    pub fn put_plain(&mut self, number: u32, plain: PlainRoot) {
-        self.data.directory.put(&plain.name, &plain.name, &[]).expect("an entry can always be removed");
-        self.data.roots.put_plain(number, plain);
-        self.due.times.remove(&number);
-        self.due.with_threshold.remove(&number);
+    /// Adds a new customer, and returns its number.
+    pub fn push_customer(&mut self, customer: Customer) -> u32 {
+        self.opens.push(customer.open_ordinal());
+        let number = self.data.roots.push(customer);
+        self.due.update(&self.data.roots, number);
+        number
     }
 
-    /// Notes a record that came after its cycle's cut. A plain customer stays one if that is its newest cut cycle.
+    /// Ends a command: encodes the customers that it has edited.
+    pub fn finish_edits(&mut self) {
+        if self.data.roots.has_edits() {
+            self.frozen = None;
+        }
+        while let Some(number) = self.data.roots.finish_next_edit() {
+            self.opens[number as usize] = self.data.roots[number].open_ordinal();
+            self.due.update(&self.data.roots, number);
+        }
+    }
+
+    /// Notes a record that came after its cycle's cut.
     pub fn note_late(&mut self, number: u32, cycle: CycleId, machine: u32) {
-        let stays_plain = |plain: &PlainRoot| supports(machine, Feature::GeneralClose) && plain.open() == cycle.next();
-        if self.data.roots[number].plain().is_some_and(stays_plain) {
-            self.data.roots.change_plain(number, |own| own.change_extras(|own| own.late = own.late.saturating_add(1)));
-        } else {
-            Arc::make_mut(&mut self.row_mut(number).cycles).note_late(cycle);
-        }
-    }
-
-    /// Packs a customer if it can be. The slot keeps its hash.
-    pub fn pack(&mut self, number: u32) {
-        let hash = self.frozen.take().and_then(|copy| copy.hash.get().copied());
-        self.data.roots.pack(number);
-        if let Some(hash) = hash {
-            self.freeze().hash.get_or_init(|| hash);
-        }
+        let stays_in_cohort = self.data.roots.keeps_cohort_when_late(number, cycle, machine);
+        let row = if stays_in_cohort { self.data.roots.row_mut(number) } else { self.row_mut(number) };
+        Arc::make_mut(&mut row.cycles).note_late(cycle);
     }
 
     /// Whether nothing was written since that copy was made.
@@ -362,20 +364,6 @@ impl LiveSlot {
     pub fn freeze(&mut self) -> Arc<SlotData> {
         self.frozen.get_or_insert_with(|| Arc::new(self.data.freeze())).clone()
     }
-}
-
-/// The customers that wait to be packed, by slot and number.
-#[derive(Debug, Default)]
-pub(super) struct PackingQueue {
-    /// Those of the previous period.
-    pub used: BTreeSet<(Slot, u32)>,
-    pub idle: Vec<(Slot, u32)>,
-    /// Those that were only read, oldest first, each after its period and before its packed size.
-    pub read: VecDeque<(u64, (Slot, u32), usize)>,
-    pub read_bytes: usize,
-    pub period: u64,
-    /// How many more customers a check for due work may unpack.
-    pub budget: Option<usize>,
 }
 
 /// One shard.
@@ -415,16 +403,15 @@ pub struct State {
     pub(super) fault: Option<fn(&State) -> bool>,
     /// Slot and root number with which the next look at what is due begins. Not part of the state proper.
     pub(super) due_from: (u16, u32),
-    /// Lets slots share equal profiles. Not part of the state proper.
-    pub(super) profiles: Profiles,
-    /// Not part of the state proper.
-    pub(super) packing: PackingQueue,
+    /// The slot with which the next search for due cutoffs begins. Not part of the state proper.
+    pub(super) cuts_from: u16,
+    /// How many more idle customers the checks for due work may take up. Not part of the state proper.
+    pub(super) due_budget: Option<usize>,
     /// For the metrics. Not part of the state proper.
     pub(super) unheld: UnheldRecords,
-    /// While a command is applied: the plain customer that it made an exception of, as it was, with its number.
-    pub(super) promoted: Option<(u32, PlainRoot)>,
-    /// By slot number; absent until first written.
-    pub(super) slots: Vec<Option<Box<LiveSlot>>>,
+    /// Set only while a command of machine version 3 or earlier is applied.
+    pub(super) promoted: Option<Promotion>,
+    pub(super) slots: SlotTable,
 }
 
 impl State {
@@ -452,11 +439,11 @@ impl State {
             #[cfg(test)]
             fault: None,
             due_from: (0, 0),
-            profiles: Profiles::default(),
-            packing: PackingQueue::default(),
+            cuts_from: 0,
+            due_budget: None,
             unheld: UnheldRecords::default(),
             promoted: None,
-            slots: (0..SLOTS).map(|_| None).collect(),
+            slots: SlotTable::new(),
         }
     }
 
@@ -510,8 +497,7 @@ impl State {
         let slot = slot_of(root.as_str());
         self.check_owned(slot)?;
         let data = self.slots[usize::from(slot.0)].as_ref().map(|live| &live.data);
-        // Plain customers have the default, so a slot with no others needs no lookup.
-        let data = data.filter(|data| data.roots.not_plain().next().is_some());
+        let data = data.filter(|data| data.roots.standings().with_calendar > 0);
         let calendar = data.and_then(|data| Some(data.roots[data.roots.number_of(root)?].calendar()));
         Ok(calendar.filter(|own| !own.is_default()))
     }
@@ -527,14 +513,14 @@ impl State {
         let entry = self.slots.get_mut(usize::from(slot.0));
         let entry = entry.expect("an owned slot is one of all slots");
         let live = entry.get_or_insert_with(|| {
-            let roots = Roots::new(supports(self.machine, Feature::PackedCustomers));
+            let roots = Roots::new(Cohorts::under(self.machine));
             Box::new(LiveSlot::new(SlotData { roots, ..SlotData::new(slot, generation.max(1)) }))
         });
         live.thaw();
         Ok(live)
     }
 
-    /// The slot and number of a root that is to change, which has a row of its own by then; refused where it is halted.
+    /// The slot and number of a root that is to change, which is decoded by then; refused where it is halted.
     pub(super) fn root_mut(&mut self, root: &AccountId) -> Result<(&mut LiveSlot, u32), Refusal> {
         let slot = slot_of(root.as_str());
         self.check_owned(slot)?;
@@ -542,26 +528,13 @@ impl State {
         let number = live.data.root_number(root)?;
         live.data.roots[number].check_not_halted()?;
         live.thaw();
-        live.due.changed(number);
-        if let Some(plain) = live.data.roots[number].plain() {
-            self.promoted = Some((number, plain.clone()));
-            live.row_mut(number).is_imported = supports(self.machine, Feature::GeneralClose);
-        } else if supports(self.machine, Feature::GeneralClose) && live.data.roots.row(number).lacks_import_mark() {
-            live.row_mut(number).is_imported = true;
+        let marks_imports = supports(self.machine, Feature::GeneralClose);
+        if let Some(promotion) = live.data.promote(number, marks_imports) {
+            self.promoted = Some(promotion);
         }
+        let row = live.row_mut(number);
+        row.is_imported |= marks_imports && row.lacks_import_mark();
         Ok((live, number))
-    }
-
-    /// Ends a command: a plain customer stays one where the command was refused or changed nothing.
-    pub(super) fn keep_plain(&mut self) {
-        let Some((number, plain)) = self.promoted.take() else { return };
-        let live = self.slots[usize::from(slot_of(plain.name.as_str()).0)].as_mut().expect("its slot was just written");
-        if *live.data.roots.row(number)
-            == (RootRow { is_imported: supports(self.machine, Feature::GeneralClose), ..plain.row() })
-        {
-            live.thaw();
-            live.put_plain(number, plain);
-        }
     }
 
     /// Compiled versions of everything that is in use, so that applying never has to stop half way.

@@ -7,7 +7,7 @@ use crate::usage::ids::ID_BYTES;
 #[derive(Clone, Debug, Default)]
 pub struct Totals {
     pub hierarchies: u64,
-    /// Of them, plain customers.
+    /// Of them, those for which nothing but the next cutoff can become due.
     pub plain: u64,
     /// Series.
     pub counters: u64,
@@ -33,7 +33,7 @@ impl State {
         }
         for slot in self.slots.iter().flatten().map(|live| &live.data) {
             totals.hierarchies += slot.roots.by_name().len() as u64;
-            totals.plain += slot.roots.cohorts().map(|(_, size)| u64::from(size)).sum::<u64>();
+            totals.plain += u64::from(slot.roots.standings().quiet);
             if !slot.series.rows.is_empty() {
                 totals.counters += slot.series.rows.len() as u64;
                 totals.records += slot.counters.records();

@@ -132,14 +132,6 @@ impl<T: Clone> Chunks<T> {
         self.chunks.iter().flat_map(|chunk| chunk.items())
     }
 
-    /// Reads a bit of each line of the cache that the items lie in, so that their memory is on its way all at once.
-    pub fn touch(&self, bit: impl Fn(&T) -> u32) {
-        for chunk in &self.chunks {
-            let some = chunk.items().iter().step_by((64 / size_of::<T>()).max(1));
-            std::hint::black_box(some.fold(0, |seen, item| seen ^ bit(item)));
-        }
-    }
-
     /// A frozen copy that stays as it is now.
     pub fn freeze(&mut self) -> Chunks<T> {
         Chunks { chunks: self.chunks.iter_mut().map(Chunk::share).collect() }

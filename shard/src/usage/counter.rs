@@ -121,11 +121,6 @@ impl Lane {
         self.cells.chunk_count()
     }
 
-    /// Like [`Lane::touch`], for all cells.
-    pub fn touch_all(&self) {
-        self.cells.touch(|cell| cell.records);
-    }
-
     /// Must follow every [`CounterCell::count`], with its answer.
     #[inline]
     pub fn note_record(&mut self, number: u32, is_first_or_carry: bool) {

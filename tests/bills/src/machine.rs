@@ -7,7 +7,7 @@ use std::sync::Arc;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::rules::MACHINE_VERSION;
+use reckoner_shard::base::rules::{Feature, MACHINE_VERSION, supports};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::body::bill::{BillBody, postings};
 use reckoner_shard::billing::body::codec::{body_hash, encode};
@@ -115,10 +115,15 @@ impl Machine {
         }
     }
 
-    /// Archives all cycles of a customer that can leave memory.
+    /// Cuts a cycle by hand.
+    pub fn cut(&mut self, root: &AccountId, cycle: CycleId) -> Done {
+        self.done(Command::cut(self.state.machine(), root.clone(), cycle, true))
+    }
+
+    /// Archives all cycles of a customer that can leave memory. From machine version 4 on, the close does that.
     pub fn archive_cycles(&mut self, root: &AccountId) {
-        let slot = slot_of(root.as_str());
-        while let Some(cycle) = self.state.view_of(slot).cycles(root).expect("a customer").storable() {
+        let (slot, is_separate) = (slot_of(root.as_str()), !supports(self.state.machine(), Feature::OneClose));
+        while is_separate && let Some(cycle) = self.state.view_of(slot).cycles(root).expect("a customer").storable() {
             assert_eq!(self.done(Command::StoreCycle { slot, cycle }), Done::Changed);
         }
     }
@@ -132,15 +137,16 @@ impl Machine {
                 return;
             }
             let cycle = cycles.oldest_in_memory().previous();
-            let stored = view.pages_of(cycle).iter().rev().find_map(|id| {
-                let page = HistoryPage::read(&self.contents[&id.hash]).expect("a page that the machine wrote");
-                page.cycle_of(root, &self.store).expect("all catalogues are at hand")
-            });
-            self.done(Command::RecallCycle {
-                root: root.clone(),
-                cycle,
-                stored: stored.expect("a page has the cycle"),
-            });
+            let mut search = view.search_pages(root, cycle).expect("a customer");
+            let stored = loop {
+                let hash = search.next().expect("a page has the cycle");
+                let page = HistoryPage::read(&self.contents[&hash]).expect("a page that the machine wrote");
+                search.expand(&page);
+                if let Some(stored) = page.cycle_of(root, &self.store).expect("all catalogues are at hand") {
+                    break stored;
+                }
+            };
+            self.done(Command::RecallCycle { root: root.clone(), cycle, stored });
         }
     }
 
@@ -191,7 +197,7 @@ impl Machine {
     pub fn close(&mut self, root: &AccountId, cycle: CycleId) {
         let hierarchy = self.state.view().hierarchy(root).expect("a customer");
         self.stamp = self.stamp.max(hierarchy.calendar.instants(cycle).until);
-        self.done(Command::Cut { root: root.clone(), cycle, manual: true });
+        self.cut(root, cycle);
         let bodies = self.bills(root, cycle);
         let hash = |body: &BillBody| BillHash {
             payer: body.payer.clone(),
@@ -212,9 +218,11 @@ impl Machine {
             archive: hash,
             unpriced: None,
             taxed_at_zero: Vec::new(),
+            bodies: Vec::new(),
             failure: None,
         };
         self.done(Command::Billed { slot: slot_of(root.as_str()), roots: vec![billed] });
+        self.recall_cycles(root, cycle);
         let known = UsageSelection::WithLate(&archive);
         let again = self.state.view().fold_source_for(root, cycle, &self.store, known).expect("a closed cycle");
         let again = fold(&again.input()).expect("nothing here overflows");

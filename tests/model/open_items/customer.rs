@@ -21,12 +21,12 @@ use reckoner_shard::billing::invoicing::kind::{Cause, Refund, Void};
 use reckoner_shard::billing::plans::quote::{Quote, quote};
 use reckoner_shard::contract::changes::request::ChangeRequest;
 use reckoner_shard::contract::grant_request::{Benefit, ClauseGrant, GrantRequest};
+use reckoner_shard::machine::authorization::rater::Rater;
 use reckoner_shard::machine::command::{BilledRoot, Command, CommandOutcome};
 use reckoner_shard::machine::customers::amendment::NO_CONTRACT;
 use reckoner_shard::machine::customers::amendment::SubscriptionRequest;
 use reckoner_shard::machine::invoicing::billing_runs::UsageSelection;
 use reckoner_shard::machine::invoicing::fold_source::FoldSource;
-use reckoner_shard::machine::invoicing::wallets::Wallets;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::catalogue::Catalogue;
@@ -184,9 +184,18 @@ impl Customer {
 
     /// The sum of all credits and prepayments that are left.
     pub fn balance(&mut self) -> Money {
-        let (source, documents) = self.source(self.cycle());
-        let wallets = Wallets::at(&source, &documents, self.machine.stamp).unwrap();
-        Money(source.contract.unwrap().contract.clauses.iter().filter_map(|clause| Some(wallets.left(clause)?.0)).sum())
+        let (mut source, documents) = self.source(self.cycle());
+        let now = self.machine.stamp;
+        let left = |source: &FoldSource, documents: &[BillBody]| {
+            let wallets = Rater::of(source, documents, now).watched_wallets().unwrap();
+            let clauses = &source.contract.as_ref().unwrap().contract.clauses;
+            Vec::from_iter(clauses.iter().filter_map(|clause| wallets.left(clause)))
+        };
+        let after_all_bills = left(&source, &documents);
+        source.narrow_to_balances(&self.view().cycles(&root()).unwrap());
+        let needed = self.bodies(source.earlier.iter().map(|bill| bill.body_hash));
+        assert_eq!(left(&source, &needed), after_all_bills, "the recorded draws give another balance than the bills");
+        Money(after_all_bills.iter().map(|left| left.0).sum())
     }
 
     /// The balance of the receivables ledger.
@@ -215,7 +224,7 @@ impl Customer {
         let (cycle, count, before) = (self.cycle(), self.documents.len(), self.total());
         let estimate = self.estimate(cycle);
         self.machine.stamp = cycle.end();
-        self.machine.done(Command::Cut { root: root(), cycle, manual: true });
+        self.machine.cut(&root(), cycle);
         self.bill(cycle);
         assert!(self.documents[count..] == estimate, "the bill differs from its estimate");
         self.machine.archive_cycles(&root());
@@ -382,6 +391,7 @@ impl Customer {
             bills,
             payables,
             taxed_at_zero: Vec::new(),
+            bodies: Vec::new(),
             sales,
             postings,
             run,

@@ -162,20 +162,16 @@ impl DifferentialTest {
         let (id, cycle) = (AccountId::new(root).expect("a root"), self.ledger.roots[root].open);
         let (ended, name) = (start_of(cycle + 1), cycle_id(cycle));
         if self.machine.stamp.0 < ended {
-            let refused = self.machine.command(Command::Cut { root: id.clone(), cycle: name, manual: true });
+            let refused = self.machine.command(Command::cut(self.machine.state.machine(), id.clone(), name, true));
             assert!(matches!(refused, CommandOutcome::Refused(refusal) if refusal.reason == Reason::CycleRunning));
             self.machine.stamp = Timestamp(ended);
         }
         self.meet("close");
         let bills = self.ledger.roots[root].bills(cycle);
         compare(&self.run(root, cycle, UsageSelection::OnTime).whole(), &bills);
-        let cut = self.machine.done(Command::Cut { root: id.clone(), cycle: name, manual: true });
+        let cut = self.machine.cut(&id, name);
         self.ledger.roots.get_mut(root).expect("a known root").open += 1;
-        assert_eq!(
-            self.machine.done(Command::Cut { root: id.clone(), cycle: name, manual: true }),
-            cut,
-            "a cut repeats itself"
-        );
+        assert_eq!(self.machine.cut(&id, name), cut, "a cut repeats itself");
         // The estimate before the cut was the bill.
         compare(&self.run(root, cycle, UsageSelection::OnTime).whole(), &bills);
         self.compare_counters(root, cycle);
@@ -224,6 +220,7 @@ impl DifferentialTest {
             archive,
             unpriced: None,
             taxed_at_zero: Vec::new(),
+            bodies: Vec::new(),
             failure: None,
         };
         self.issued.entry((root.to_owned(), cycle)).or_default().extend(bodies.iter().cloned());
@@ -234,6 +231,11 @@ impl DifferentialTest {
         let billed = Command::Billed { slot: slot_of(root), roots: vec![billed] };
         assert_eq!(self.machine.done(billed.clone()), Done::Changed);
         assert_eq!(self.machine.done(billed), Done::Unchanged);
+
+        // The model compares every cycle at any time.
+        let id = AccountId::new(root).expect("a root");
+        let first = self.machine.state.view().hierarchy(&id).expect("a known root").first;
+        self.machine.recall_cycles(&id, first);
         self.check_balances(root, cycle, &bodies);
         self.journals.entry(root.to_owned()).or_default().book(&bodies);
     }

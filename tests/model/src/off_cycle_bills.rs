@@ -238,6 +238,7 @@ impl DifferentialTest {
             archive: None,
             unpriced: None,
             taxed_at_zero: Vec::new(),
+            bodies: Vec::new(),
             failure: None,
         };
         self.machine.done(Command::Billed { slot: slot_of(root), roots: vec![billed] });

@@ -1,5 +1,6 @@
 //! Checks the text of the sources and the manual. It compiles none of the product.
 
 mod docs;
+mod frozen;
 mod optional_tools;
 mod tidy;

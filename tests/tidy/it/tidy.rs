@@ -90,19 +90,19 @@ const NO_NAMES: &[&str] = &[
 ];
 
 /// One Rust file: its path from the workspace's root, its lines, and the same lines without comments.
-struct Source {
-    path: String,
-    lines: Vec<String>,
+pub struct Source {
+    pub path: String,
+    pub lines: Vec<String>,
     code: Vec<String>,
 }
 
 impl Source {
-    fn under(&self, folder: &str) -> bool {
+    pub fn under(&self, folder: &str) -> bool {
         self.path.starts_with(folder)
     }
 
     /// Lines of code (not comments) outside `mod tests`, with their numbers.
-    fn product(&self) -> impl Iterator<Item = (usize, &str)> {
+    pub fn product(&self) -> impl Iterator<Item = (usize, &str)> {
         let end = self
             .code
             .iter()
@@ -117,7 +117,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate lies in a workspace").to_owned()
 }
 
-fn sources() -> Vec<Source> {
+pub fn sources() -> Vec<Source> {
     fn walk(folder: &Path, found: &mut Vec<PathBuf>) {
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
             let path = entry.path();
@@ -166,7 +166,7 @@ fn has_word(line: &str, word: &str) -> bool {
         .any(|(at, _)| !part(line[..at].chars().next_back()) && !part(line[at + word.len()..].chars().next()))
 }
 
-fn expect_none(rule: &str, found: Vec<String>) {
+pub fn expect_none(rule: &str, found: Vec<String>) {
     assert!(found.is_empty(), "{rule}\n  {}", found.join("\n  "));
 }
 
@@ -311,7 +311,7 @@ fn imports_are_followed_through_inline_modules() {
 }
 
 /// The files of its own crate that each file names, in `use` lines or in code.
-fn imports() -> BTreeMap<String, BTreeSet<String>> {
+pub fn imports() -> BTreeMap<String, BTreeSet<String>> {
     let sources = sources();
     let files: BTreeSet<&str> = sources.iter().map(|source| source.path.as_str()).collect();
     let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();

@@ -10,7 +10,8 @@ use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::machine::invoicing::contents::{ContentId, named_by_page};
+use reckoner_shard::machine::invoicing::contents::ContentId;
+use reckoner_shard::machine::invoicing::history::named_by_page;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::State;
 use reckoner_shard::pricing::catalogue::Catalogue;
@@ -99,19 +100,27 @@ impl Backup {
                 pages.extend(view.pages_of(cycle));
             }
         }
-        self.check_contents(named, &pages)?;
+        self.check_contents(named, pages)?;
         Ok(summaries)
     }
 
     /// Everything is there that images name, themselves or through pages of history.
-    fn check_contents(&self, mut named: Vec<ContentId>, pages: &BTreeSet<ContentId>) -> Result<(), Error> {
+    fn check_contents(&self, mut named: Vec<ContentId>, mut pages: BTreeSet<ContentId>) -> Result<(), Error> {
         let mut found = BTreeSet::new();
-        self.contents(&mut |id, bytes| {
-            if found.insert(id) && pages.contains(&id) {
-                named.extend(named_by_page(&id, &bytes).map_err(|refusal| damaged(&self.folder, refusal))?);
-            }
-            Ok(())
-        })?;
+        // The pages that an index lists may come before it, and then need another pass.
+        let mut is_complete = false;
+        while !is_complete {
+            self.contents(&mut |id, bytes| {
+                found.insert(id);
+                if pages.remove(&id) {
+                    let listed = named_by_page(&id, &bytes).map_err(|refusal| damaged(&self.folder, refusal))?;
+                    named.extend(listed.contents.iter().chain(&listed.pages));
+                    pages.extend(listed.pages);
+                }
+                Ok(())
+            })?;
+            is_complete = pages.is_disjoint(&found);
+        }
         let was_lost =
             |id: &ContentId| self.manifest.lost.get(&id.cycle).is_some_and(|lost| lost.contains(&hex(&id.hash)));
         let Some(missing) = named.iter().find(|id| !found.contains(id) && !was_lost(id)) else { return Ok(()) };

@@ -14,7 +14,7 @@ use reckoner_shard::base::wide::Rounding;
 use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::contract::terms::{Clause, Contract, Mechanism};
-use reckoner_shard::machine::invoicing::wallets::Wallets;
+use reckoner_shard::machine::authorization::wallets::Wallets;
 
 use super::issued::Invoice;
 

@@ -180,6 +180,7 @@ async fn no_call_between_nodes_stops_one() {
         bills,
         payables: Vec::new(),
         taxed_at_zero: Vec::new(),
+        bodies: Vec::new(),
         sales: Vec::new(),
         postings,
         run: None,

@@ -26,6 +26,7 @@ mod placement;
 #[doc(hidden)]
 pub mod process;
 pub(crate) mod producer_activity;
+pub mod raters;
 pub mod refused_records;
 pub(crate) mod session_link;
 #[doc(hidden)]

@@ -115,14 +115,14 @@ const LARGE_CLASSES: usize = 3;
 pub struct FoldTurns {
     small: Semaphore,
     large: [Semaphore; LARGE_CLASSES],
-    /// Slots of plain customers wait among themselves, so that a bill run holds up no single bill.
-    pub plain: Semaphore,
+    /// Batches of many customers wait among themselves, so that a bill run holds up no single bill.
+    pub batches: Semaphore,
 }
 
 impl Default for FoldTurns {
     fn default() -> Self {
-        let (small, plain) = (Semaphore::new(processors()), Semaphore::new(processors()));
-        Self { small, large: std::array::from_fn(|_| Semaphore::new(1)), plain }
+        let (small, batches) = (Semaphore::new(processors()), Semaphore::new(processors()));
+        Self { small, large: std::array::from_fn(|_| Semaphore::new(1)), batches }
     }
 }
 

@@ -13,7 +13,8 @@ use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::invoicing::contents::{ContentId, named_by_page};
+use reckoner_shard::machine::invoicing::contents::ContentId;
+use reckoner_shard::machine::invoicing::history::named_by_page;
 use reckoner_shard::machine::query::View;
 use tokio::time::timeout;
 
@@ -38,6 +39,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(20);
 pub struct NamedContents {
     /// Bills, archives and pages of history, in order.
     pub ids: Vec<ContentId>,
+    /// The pages among them.
+    pub pages: Vec<ContentId>,
     /// Pages that no node has that answers. What they name is not among the ids.
     pub lost_pages: Vec<ContentId>,
 }
@@ -51,27 +54,37 @@ pub async fn named(resources: &Arc<Resources>, view: &Arc<View>, cycle: CycleId)
         let view = view.clone();
         in_store(resources, move |bills| {
             let (mut ids, mut lost_pages) = (view.contents_of(cycle), Vec::new());
-            for page in view.pages_of(cycle) {
-                match bills.get(&page) {
-                    Ok(Some(bytes)) => ids.extend(named_by_page(&page, &bytes).map_err(io::Error::other)?),
-                    Ok(None) | Err(_) => lost_pages.push(page),
-                }
+            let (mut pages, mut read) = (view.pages_of(cycle), 0);
+            while let Some(page) = pages.get(read).copied() {
+                read += 1;
+                let Ok(Some(bytes)) = bills.get(&page) else {
+                    lost_pages.push(page);
+                    continue;
+                };
+                let named = named_by_page(&page, &bytes).map_err(io::Error::other)?;
+                ids.extend(named.contents.iter().chain(&named.pages));
+                pages.extend(named.pages);
             }
             ids.sort_unstable();
             ids.dedup();
-            Ok(NamedContents { ids, lost_pages })
+            pages.sort_unstable();
+            Ok(NamedContents { ids, pages, lost_pages })
         })
     };
-    let named = list().await?;
-    if named.lost_pages.is_empty() {
-        return Ok(named);
+    // An index that has been fetched can name further pages that are missing.
+    let mut tried = std::collections::BTreeSet::new();
+    loop {
+        let named = list().await?;
+        let missing = Vec::from_iter(named.lost_pages.iter().copied().filter(|page| tried.insert(*page)));
+        if missing.is_empty() {
+            return Ok(named);
+        }
+        let nowhere = bring(resources, missing.clone()).await;
+        for page in missing.into_iter().filter(|page| !nowhere.contains(page)) {
+            // Reading mends what is damaged; the next list names what is still lost.
+            let _ = read(resources, page).await;
+        }
     }
-    let nowhere = bring(resources, named.lost_pages.clone()).await;
-    for page in named.lost_pages.into_iter().filter(|page| !nowhere.contains(page)) {
-        // Reading mends what is damaged; the next list names what is still lost.
-        let _ = read(resources, page).await;
-    }
-    list().await
 }
 
 /// The same as [`named`], where every page that cannot be read is lost for good.
@@ -127,7 +140,7 @@ pub(crate) async fn lost_of(
     view: &Arc<View>,
     cycle: CycleId,
 ) -> Result<Vec<ContentId>, String> {
-    let NamedContents { ids, lost_pages } = named(resources, view, cycle).await?;
+    let NamedContents { ids, lost_pages, .. } = named(resources, view, cycle).await?;
     let left = [bring(resources, ids).await, lost_pages].concat();
     for asked in left.chunks(ASKED_MAX) {
         confirm_loss(resources, asked).await?;

@@ -1,11 +1,12 @@
 //! Cycles that have left memory, read back from their pages for one reader. The rules are in
 //! `reckoner_shard::billing::invoicing::history`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use reckoner_shard::base::hash::Hash;
-use reckoner_shard::base::id::{AccountId, Slot};
+use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::invoicing::cycle::{CarryForward, Cycles};
@@ -14,6 +15,7 @@ use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::invoicing::fold_source::NoSource;
 use reckoner_shard::machine::invoicing::history::{HistoryPage, read_record};
 use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::state::SlotData;
 use reckoner_shard::placement::slot_of;
 
 use super::resources::Resources;
@@ -63,35 +65,43 @@ pub async fn recalled(
     Ok(view)
 }
 
-/// How many bills the close of a stored cycle gave the hierarchies of a slot, by their roots.
+/// How many bills the close of a stored cycle gave each customer of a slot, and whether those are shadow bills.
 ///
 /// # Errors
 /// No node that answers has one of its pages.
-pub async fn bill_counts(
+pub async fn closes(
     resources: &Arc<Resources>,
-    view: &View,
-    slot: Slot,
+    data: &SlotData,
     cycle: CycleId,
-) -> Result<BTreeMap<String, u64>, Refusal> {
-    let mut counts = BTreeMap::new();
-    for id in pages(view, slot, cycle) {
-        counts.extend(page(resources, id).await?.bill_counts()?);
+) -> Result<BTreeMap<String, (u64, bool)>, Refusal> {
+    let (mut closes, mut search) = (BTreeMap::new(), data.search_pages(cycle, None));
+    while let Some(hash) = search.next() {
+        let page = page(resources, ContentId { cycle, slot: data.slot, hash }).await?;
+        search.expand(&page);
+        for (name, bills, is_shadow) in page.closes()? {
+            closes.entry(name).or_insert((bills, is_shadow));
+        }
     }
-    Ok(counts)
+    Ok(closes)
 }
 
-/// The roots of the hierarchies of a slot that have closed a stored cycle in shadow.
-pub(crate) async fn shadow_roots(
+/// The pages of a slot's cycle by hash, without those that are lost.
+///
+/// # Errors
+/// A node that may have one does not answer.
+pub(crate) async fn pages(
     resources: &Arc<Resources>,
-    view: &View,
-    slot: Slot,
+    data: &SlotData,
     cycle: CycleId,
-) -> Result<BTreeSet<String>, Refusal> {
-    let mut roots = BTreeSet::new();
-    for id in pages(view, slot, cycle) {
-        roots.extend(page(resources, id).await?.shadow_roots()?);
+) -> Result<BTreeMap<Hash, Bytes>, String> {
+    let (mut pages, mut search) = (BTreeMap::new(), data.search_pages(cycle, None));
+    while let Some(hash) = search.next() {
+        if let Some(bytes) = contents::read_unless_lost(resources, ContentId { cycle, slot: data.slot, hash }).await? {
+            search.expand(&HistoryPage::read(&bytes).map_err(|refusal| refusal.detail)?);
+            pages.insert(hash, bytes);
+        }
     }
-    Ok(roots)
+    Ok(pages)
 }
 
 /// A hierarchy's stored cycle.
@@ -104,15 +114,16 @@ pub async fn stored(
     root: &AccountId,
     cycle: CycleId,
 ) -> Result<StoredCycle, Refusal> {
-    let mut correction = None;
-    for id in pages(view, slot_of(root.as_str()), cycle).into_iter().rev() {
-        let page = Arc::new(page(resources, id).await?);
+    let (mut correction, mut search) = (None, view.search_pages(root, cycle)?);
+    while let Some(hash) = search.next() {
+        let page = Arc::new(page(resources, ContentId { cycle, slot: slot_of(root.as_str()), hash }).await?);
+        search.expand(&*page);
         if page.corrects(root) {
             correction = Some(page);
             continue;
         }
         let found = loop {
-            // A plain bill is folded again from its row.
+            // A bill of release 0.3.0 or earlier may have to be rated again.
             let (page, correction) = (page.clone(), correction.clone());
             let (root, catalogues) = (root.clone(), resources.catalogues.clone());
             let found = workers::run(resources.workers.as_ref(), move || {
@@ -132,11 +143,6 @@ pub async fn stored(
         Reason::NotFound,
         format!("billing cycle {cycle} of customer '{root}' was not found in the archive"),
     ))
-}
-
-fn pages(view: &View, slot: Slot, cycle: CycleId) -> Vec<ContentId> {
-    let hashes = view.slot(slot).into_iter().flat_map(|own| own.pages_of(cycle));
-    hashes.map(|hash| ContentId { cycle, slot, hash }).collect()
 }
 
 async fn page(resources: &Arc<Resources>, id: ContentId) -> Result<HistoryPage, Refusal> {

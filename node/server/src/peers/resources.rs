@@ -12,7 +12,7 @@ use reckoner_sdk::trust::secret::Secret;
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::machine::plain::plain_fold::PlainWriters;
+use reckoner_shard::machine::v3::plain_fold::PlainWriters;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -91,6 +91,7 @@ pub struct Resources {
     pub workers: Arc<dyn Workers>,
     /// Who may fold bills now.
     pub fold_turns: FoldTurns,
+    pub raters: crate::base::raters::Raters,
     /// Who may propose a long entry of a bill run now.
     pub entry_turns: EntryTurns,
     /// The prepared terms that no job uses at the moment. They live while any slot of the node waits for its bills.

@@ -35,8 +35,8 @@ use super::bills_due::BillsWaiting;
 use super::completeness::Completeness;
 use super::consistency_check::ConsistencyCheck;
 use super::content_writer;
+use super::due_work::find_due;
 pub use super::due_work::{DueNow, DueQuestion};
-use super::due_work::{find_due, pack_idle};
 use super::folds::{Doubt, Folds};
 use super::plain_folds::PlainFolds;
 use super::registry::ReplicaRegistry;
@@ -83,8 +83,6 @@ pub enum Message {
     InspectWithViews(Box<dyn FnOnce(&mut State) + Send>),
     /// What the state holds.
     Totals { reply: oneshot::Sender<Totals> },
-    /// Pack idle customers, and answer whether more are waiting.
-    Pack { ends_period: bool, reply: oneshot::Sender<bool> },
     /// What is due.
     Due { question: DueQuestion, reply: oneshot::Sender<DueNow> },
 }
@@ -184,7 +182,6 @@ impl Actor for ShardActor {
             Message::Inspect(look) => look(&owned.state),
             Message::InspectWithViews(look) => look(&mut owned.state),
             Message::Totals { reply } => drop(reply.send(owned.state.totals())),
-            Message::Pack { ends_period, reply } => drop(reply.send(pack_idle(&mut owned.state, ends_period))),
             Message::Due { question, reply } => {
                 drop(reply.send(find_due(&mut owned.state, question, &owned.parts.folds)))
             }
@@ -218,10 +215,12 @@ impl ActorState {
             return;
         }
         let view = self.read(Some(&slots)).view;
-        self.parts.folds.begin(&view, cut.roots.iter().map(|(_, root, cycle)| (root, *cycle)));
 
         // While the log is read again after a start, nearly all cuts have their bills further on.
-        if self.parts.registry.group(self.id).is_some() {
+        let is_running = self.parts.registry.group(self.id).is_some();
+        let wanted = cut.roots.iter().filter(|(_, root, cycle)| is_running || view.run_of(root, *cycle).is_some());
+        self.parts.folds.begin(&view, wanted.map(|(_, root, cycle)| (root, *cycle)));
+        if is_running {
             self.parts.plain_folds.begin(&view, cut.plain);
         }
     }
@@ -470,9 +469,10 @@ impl ActorState {
 
 /// Whether an entry of so many bytes may take milliseconds, in which other shards should be served.
 fn takes_long(commands: &[Command], bytes: usize) -> bool {
-    use Command::{Billed, Compact, CutPlain, StoreCycle};
-    let is_of_many =
-        |own: &Command| matches!(own, CutPlain { .. } | Billed { .. } | StoreCycle { .. } | Compact { .. });
+    use Command::{Billed, Compact, CutDue, CutPlain, StoreCycle};
+    let is_of_many = |command: &Command| {
+        matches!(command, CutDue { .. } | CutPlain { .. } | Billed { .. } | StoreCycle { .. } | Compact { .. })
+    };
     commands.iter().any(|command| bytes >= LONG_ENTRY_BYTES || is_of_many(command))
 }
 

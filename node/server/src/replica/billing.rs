@@ -24,7 +24,7 @@ use reckoner_shard::machine::invoicing::billing_runs::UsageSelection;
 use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::invoicing::fold_source::{ExpectedPostings, FoldSource, RunDocuments};
 use reckoner_shard::machine::query::View;
-use reckoner_shard::machine::state::Blobs as _;
+use reckoner_shard::machine::state::Blobs;
 use reckoner_shard::placement::slot_of;
 
 use super::older_true_ups;
@@ -39,7 +39,9 @@ pub enum FoldScope {
     Due,
     /// What is known now.
     Now,
-    /// The same, with only the earlier bills that balances and quotes depend on.
+    /// The same, with only the earlier bills that a quote depends on.
+    Quote,
+    /// The same for a `Rater`, which usually needs no earlier bill.
     Balances,
     /// The same as `Now`, with all that the end of a running contract year would count.
     Forecast,
@@ -233,7 +235,8 @@ pub(crate) async fn source_alone(
     let workers = workers::for_size(resources.workers.as_ref(), size);
     loop {
         let (asked, here, root) = (view.clone(), resources.clone(), root.clone());
-        let gathered = workers::run(workers, move || gather(&here, &asked, &root, cycle, wanted));
+        let gathered =
+            workers::run(workers, move || gather((&here, here.catalogues.as_ref()), &asked, &root, cycle, wanted));
         let missing = match gathered.await {
             Ok(Ok(source)) => return Ok(source),
             Ok(Err(missing)) => missing,
@@ -243,14 +246,17 @@ pub(crate) async fn source_alone(
     }
 }
 
-/// The number of lines on the earlier bills that a source needs. `None` if it has to read the disk.
+/// About how many lines the earlier bills have that a source needs. `None` if it has to read the disk.
 fn cached_lines(resources: &Resources, cycles: &Cycles, cycle: CycleId, wanted: FoldScope) -> Option<usize> {
     let lines = |hash: &Hash| Some(resources.parsed_bills.get(hash)?.lines.len());
     match wanted {
         _ if cycle < cycles.open => None,
         FoldScope::Due | FoldScope::Forecast => None,
         FoldScope::Now => cycles.rated_documents(cycle).map(|(_, bill)| lines(&bill.body_hash)).sum(),
-        FoldScope::Balances => cycles.balance_documents(cycle).map(|(_, bill)| lines(&bill.body_hash)).sum(),
+        FoldScope::Balances if cycles.recorded_draws(cycle).is_some() => Some(0),
+        FoldScope::Balances | FoldScope::Quote => {
+            cycles.balance_documents(cycle).map(|(_, bill)| lines(&bill.body_hash)).sum()
+        }
     }
 }
 
@@ -292,7 +298,7 @@ pub async fn supply(resources: &Arc<Resources>, missing: FoldUnavailable) -> Res
 
 /// Gathers a source from this node alone. Blocks on its disk.
 pub fn gather(
-    resources: &Resources,
+    (resources, blobs): (&Resources, &dyn Blobs),
     view: &View,
     root: &AccountId,
     cycle: CycleId,
@@ -309,13 +315,13 @@ pub fn gather(
         (false, Some(archive)) => UsageSelection::WithLate(archive),
         (false, None) => UsageSelection::OnTime,
     };
-    let mut fold = view.fold_source_for(root, cycle, resources.catalogues.as_ref(), what)?;
-    if wanted == FoldScope::Balances && fold.earlier.len() > 1 {
-        let cycles = view.cycles(root).map_err(FoldUnavailable::Refused)?;
-        fold.earlier = cycles.balance_documents(cycle).map(|(_, bill)| bill.content()).collect();
-    }
-    if wanted != FoldScope::Balances {
-        older_true_ups::count(resources, view, &mut fold, wanted == FoldScope::Forecast)?;
+    let mut fold = view.fold_source_for(root, cycle, blobs, what)?;
+    let cycles = || view.cycles(root).map_err(FoldUnavailable::Refused);
+    match wanted {
+        FoldScope::Balances | FoldScope::Quote if fold.earlier.is_empty() => {}
+        FoldScope::Balances => fold.narrow_to_balances(&*cycles()?),
+        FoldScope::Quote => fold.earlier = cycles()?.balance_documents(cycle).map(|(_, bill)| bill.content()).collect(),
+        _ => older_true_ups::count(resources, view, &mut fold, wanted == FoldScope::Forecast)?,
     }
     // A new bill names the earlier ones, so they must be intact on disk.
     let read = if wanted == FoldScope::Due { body } else { cached_body };

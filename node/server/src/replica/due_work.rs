@@ -2,27 +2,20 @@
 
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::machine::command::Command;
+use reckoner_shard::machine::command::{CUTS_MAX, Command};
 use reckoner_shard::machine::invoicing::due::{Due, SpendChecks, Threshold};
 use reckoner_shard::machine::moves::level_outbox::LevelRecord;
-use reckoner_shard::machine::plain::plain_close::PlainDue;
 use reckoner_shard::machine::state::State;
+use reckoner_shard::machine::v3::plain_close::PlainDue;
 use reckoner_shard::usage::id_runs::IdRun;
 
 use super::folds::Folds;
 
-/// A check unpacks customers for only one in this many steps. The other steps issue the bills of earlier cuts, which
-/// would otherwise stay in memory until every due customer is cut.
-const UNPACKED_SHARE: usize = 4;
-
-/// The customers that one step packs.
-const PACKED_MAX: usize = 128;
-
 /// The customers that one check lists for an estimate of their spend.
 const SPEND_CHECKS_MAX: usize = 1_024;
 
-/// While the bills of this many customers are being computed, no packed customer is cut.
-const RUNNING_FOLDS_MAX: usize = 256;
+/// While so many customers of a shard wait for their bills, no further ones are cut.
+const CLOSING_MAX: usize = 3 * CUTS_MAX;
 
 const _: () = assert!(
     cfg!(all(target_pointer_width = "64", target_endian = "little")),
@@ -65,10 +58,10 @@ pub(super) fn find_due(
 ) -> DueNow {
     again.iter().for_each(|root| state.look_again(root));
     failed.iter().for_each(|root| state.repeat_spend_check(root));
-    let has_room = folds.running() < RUNNING_FOLDS_MAX;
-    state.limit_unpacking(Some(if has_room { max.div_ceil(UNPACKED_SHARE) } else { 0 }));
+    let has_room = state.closing_customers() < CLOSING_MAX;
+    state.limit_due_work(Some(if has_room { CUTS_MAX } else { 0 }));
     let due = if is_sweep { state.due(now, max) } else { state.newly_due(now, max) };
-    if state.limit_unpacking(Some(SPEND_CHECKS_MAX)) == Some(0) && has_room {
+    if state.limit_due_work(Some(SPEND_CHECKS_MAX)) == Some(0) && has_room {
         folds.wake.notify_one();
     }
     let SpendChecks { thresholds, top_ups } =
@@ -77,12 +70,4 @@ pub(super) fn find_due(
     let ids_retained_from = state.id_runs().runs.iter().map(IdRun::retained_from).min();
     let (machine, may_need_numbers) = (state.machine(), state.may_need_numbers());
     DueNow { due, plain, thresholds, top_ups, levels, machine, ids_retained_from, may_need_numbers }
-}
-
-/// Returns whether more customers are waiting to be packed.
-pub(super) fn pack_idle(state: &mut State, ends_period: bool) -> bool {
-    if ends_period {
-        state.find_idle_customers();
-    }
-    state.pack_idle_customers(PACKED_MAX)
 }

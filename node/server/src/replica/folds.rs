@@ -1,6 +1,7 @@
-//! What a replica folds by itself: the bills of cut cycles and billing runs, with the counters that they are made of,
-//! put on this node's disk before their hashes are told to anybody. What a majority agrees on is compared with them
-//! here before the machine records it. A fold is a function of what the cut froze, so every step is safe to repeat.
+//! What a replica folds by itself: the bills of cut cycles and billing runs, with the counters that they are made of.
+//! The bodies of a small close go into the log. All others are put on this node's disk before their hashes are told to
+//! anybody. What a majority agrees on is compared with them here before the machine records it.
+//! A fold is a function of what the cut froze, so every step is safe to repeat.
 //!
 //! Many small hierarchies are one job, with one flush. A large one is a job by itself and waits for those of its own
 //! size only, so that it holds up nobody else.
@@ -9,7 +10,6 @@ use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use super::stored_bills::FoldUnavailable;
@@ -18,7 +18,6 @@ use parking_lot::Mutex;
 use reckoner_sdk::task;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::money::Money;
 use reckoner_shard::base::packed::{Pack as _, hash_bytes};
 use reckoner_shard::base::rules::{Feature, supports};
 use reckoner_shard::base::time::CycleId;
@@ -28,6 +27,7 @@ use reckoner_shard::billing::invoicing::cycle::BillHash;
 use reckoner_shard::billing::invoicing::kind::Cause;
 use reckoner_shard::machine::command::{BilledRoot, Command};
 use reckoner_shard::machine::encoding::codec::encode_command;
+use reckoner_shard::machine::invoicing::batch_rater::BatchRater;
 use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
@@ -42,6 +42,14 @@ use crate::store::bills::BillStore as _;
 
 /// Hierarchies of one job.
 const RUNS_MAX: usize = 1_024;
+
+/// A job with so many customers is part of a large close.
+const BATCH_MIN: usize = 32;
+
+/// A close with more counters and observations, or more bytes of bodies, is stored beside its page. A row passes through
+/// the log, and is written while its shard waits.
+const ROW_COUNTERS_MAX: usize = 256;
+const ROW_BODY_BYTES_MAX: usize = 64 << 10;
 
 /// Bytes that are gathered before they are put on disk.
 const PUT_BYTES: usize = 8 << 20;
@@ -106,18 +114,12 @@ pub struct Folds {
     /// The hierarchies whose folds have ended since [`Folds::take_ended`], and who is told of them.
     ended: Arc<Mutex<Vec<AccountId>>>,
     pub(super) wake: Arc<Notify>,
-    running: Arc<AtomicUsize>,
 }
 
 impl Folds {
     pub fn new(shard: ShardId, resources: &Arc<Resources>, wake: &Arc<Notify>) -> Self {
-        let (tasks, holds_up, ended, running) = Default::default();
-        Self { shard, resources: resources.clone(), tasks, holds_up, ended, wake: wake.clone(), running }
-    }
-
-    /// The number of customers whose bills are being computed.
-    pub(super) fn running(&self) -> usize {
-        self.running.load(Ordering::Relaxed)
+        let (tasks, holds_up, ended) = Default::default();
+        Self { shard, resources: resources.clone(), tasks, holds_up, ended, wake: wake.clone() }
     }
 
     /// Begins the folds of cut cycles and billing runs in `view`, unless they were begun.
@@ -177,13 +179,18 @@ impl Folds {
         if is_begun {
             return false;
         }
-        let ids = agreed.iter().flat_map(|own| {
+        let is_in_page =
+            |billed: &&BilledRoot| billed.run.is_none() && billed.archive.is_none() && billed.failure.is_none();
+        let ids = agreed.iter().filter(|billed| !is_in_page(billed)).flat_map(|own| {
             let hashes = own.bills.iter().map(|bill| bill.body_hash).chain(own.archive);
             hashes.map(|hash| ContentId { cycle: own.cycle, slot: slot_of(own.root.as_str()), hash })
         });
         let ids: Vec<ContentId> = ids.collect();
         // What left nothing on the disk cannot be found there.
-        !ids.is_empty() && contents::are_here(&self.resources, ids).await
+        if ids.is_empty() {
+            return agreed.iter().all(|billed| is_in_page(&billed));
+        }
+        contents::are_here(&self.resources, ids).await
     }
 
     /// How long the shard has been waiting for bills that its log records.
@@ -221,7 +228,7 @@ impl Folds {
             let own = own
                 .unwrap_or_else(|| Err("the bill computation ended without a result".to_owned()))
                 .map_err(Doubt::Failed)?;
-            if own.digest != digest(agreed) && !own.lacks_input {
+            if (own.digest != digest(agreed) || own.billed.bodies != agreed.bodies) && !own.lacks_input {
                 return Err(Doubt::Differs(format!(
                     "the bills of customer {} for cycle {} differ between replicas: the majority agreed on hash {}, \
                      but this node computed hash {}",
@@ -239,16 +246,15 @@ impl Folds {
     fn spawn(&self, view: &Arc<View>, job: Job, size: usize) {
         let slots: Vec<_> = job.iter().map(|(task, _)| slot_of(task.root.as_str())).collect();
         let (folds, view) = (self.clone(), Arc::new(view.only(&slots)));
-        self.running.fetch_add(job.len(), Ordering::Relaxed);
         task::spawn(async move {
             // Turns are never closed.
-            let _turn = folds.resources.fold_turns.of(size).acquire().await;
+            let turns = &folds.resources.fold_turns;
+            let _turn = if job.len() >= BATCH_MIN { &turns.batches } else { turns.of(size) }.acquire().await;
             folds.work(&view, job).await;
         });
     }
 
     fn end(&self, task: FoldTask, done: &watch::Sender<Option<FoldResult>>, result: FoldResult) {
-        self.running.fetch_sub(1, Ordering::Relaxed);
         done.send_replace(Some(result));
         self.ended.lock().push(task.root);
         self.wake.notify_one();
@@ -344,24 +350,32 @@ fn fold_all(
     tasks: &[FoldTask],
 ) -> io::Result<Vec<Result<Arc<FoldOutcome>, FoldUnavailable>>> {
     let mut results = Vec::with_capacity(tasks.len());
-    let (mut contents, mut bytes) = (Vec::new(), 0);
+    let (mut contents, mut bytes, mut is_stored) = (Vec::new(), 0, false);
+    let mut rater = if tasks.len() > 1 { resources.raters.take() } else { BatchRater::default() };
     for task in tasks {
         let from = contents.len();
-        results.push(fold(resources, view, task, &mut contents));
+        results.push(fold((resources, &mut rater), view, task, &mut contents));
+        is_stored |= !contents.is_empty();
         bytes += contents[from..].iter().map(|(_, content): &(ContentId, Bytes)| content.len()).sum::<usize>();
         if bytes >= PUT_BYTES {
             resources.bills.put(std::mem::take(&mut contents))?;
             bytes = 0;
         }
     }
-    resources.bills.put(contents)?;
-    resources.bills.flush()?;
+    // The buffers of a large customer, which is a job by itself, are not worth keeping.
+    if tasks.len() > 1 {
+        resources.raters.put_back(rater);
+    }
+    if is_stored {
+        resources.bills.put(contents)?;
+        resources.bills.flush()?;
+    }
     Ok(results)
 }
 
 /// Folds one task; its bodies and its counters go to `contents`.
 fn fold(
-    resources: &Resources,
+    (resources, rater): (&Resources, &mut BatchRater),
     view: &View,
     task: &FoldTask,
     contents: &mut Vec<(ContentId, Bytes)>,
@@ -373,16 +387,27 @@ fn fold(
     };
     let cause = view.run_of(root, cycle).map(|run| run.cause);
     // What bodies are made of is let go before they are written: of a large customer each is gigabytes.
+    let mut is_small_close = cause.is_none() && supports(view.machine, Feature::OneClose);
     let (bodies, unpriced, claimed): (Vec<BillBody>, _, _) = if matches!(cause, Some(Cause::Refund(_))) {
         match billing::refunded(resources, view, root, cycle)? {
             Ok(note) => (Vec::from_iter(note), None, None),
             Err(why) => return Ok(Arc::new(failed(task, why.to_string()))),
         }
     } else {
-        let mut source = billing::gather(resources, view, root, cycle, FoldScope::Due)?;
-        match computed(|| source.documents()) {
+        let mut source = billing::gather(
+            (resources, &rater.sharing(resources.catalogues.as_ref())),
+            view,
+            root,
+            cycle,
+            FoldScope::Due,
+        )?;
+        is_small_close &= source.fold.counters.iter().map(|counter| 1 + counter.observations.len()).sum::<usize>()
+            <= ROW_COUNTERS_MAX;
+        match computed(|| rater.documents(&source.fold, source.cause.as_ref(), (&source.earlier, &source.voided))) {
             Ok(own) => (own.bodies, own.unpriced, source.fold.run.take()),
             Err(why) => {
+                // A panic may have left its buffers half written.
+                *rater = BatchRater::default();
                 tracing::error!(%root, %cycle, why, "bills cannot be computed");
                 return Ok(Arc::new(failed(task, why)));
             }
@@ -393,16 +418,28 @@ fn fold(
     let numbers_zero_bills = supports(view.machine, Feature::TaxedZeroBills);
     let taxed_at_zero = (0..).zip(&bodies).filter(|(_, body)| numbers_zero_bills && body.is_taxed_at_zero());
     let taxed_at_zero = taxed_at_zero.map(|(position, _)| position).collect();
-    let mut bills: Vec<(BillHash, Money)> = Vec::with_capacity(bodies.len());
-    for body in bodies {
-        let bytes = codec::encode(&body);
-        let body_hash = codec::body_hash(&bytes);
-        let hash = BillHash { payer: body.payer, currency: body.currency, body_hash: keep(bytes, body_hash) };
-        bills.push((hash, body.payable));
+    let payables = bodies.iter().map(|body| body.payable).collect();
+    let (mut bills, mut encoded) = (Vec::with_capacity(bodies.len()), Vec::with_capacity(bodies.len()));
+    let mut add = |body: &BillBody, bytes: Vec<u8>| {
+        bills.push(BillHash {
+            payer: body.payer.clone(),
+            currency: body.currency,
+            body_hash: codec::body_hash(&bytes),
+        });
+        encoded.push(bytes);
+    };
+    if is_small_close {
+        bodies.iter().for_each(|body| add(body, rater.encoder.encode(body).to_vec()));
+        rater.recycle(bodies);
+    } else {
+        bodies.into_iter().for_each(|body| add(&body, codec::encode(&body)));
     }
-    let (bills, payables) = bills.into_iter().unzip();
+    let is_in_page = is_small_close && encoded.iter().map(Vec::len).sum::<usize>() <= ROW_BODY_BYTES_MAX;
+    if !is_in_page {
+        encoded.drain(..).zip(&bills).for_each(|(bytes, bill)| _ = keep(bytes, bill.body_hash));
+    }
     let archive = match claimed {
-        _ if cause.is_some_and(|cause| !cause.rates_cycle()) => None,
+        _ if is_in_page || cause.is_some_and(|cause| !cause.rates_cycle()) => None,
         Some((_, archive)) => Some(archive),
         None => Some(view.archive(root, cycle).map_err(FoldUnavailable::Refused)?),
     };
@@ -421,6 +458,7 @@ fn fold(
         archive,
         unpriced,
         taxed_at_zero,
+        bodies: encoded,
         failure: None,
     };
     if let Err(why) = check_size(&billed) {
@@ -468,6 +506,7 @@ fn failed(task: &FoldTask, why: String) -> FoldOutcome {
         archive: None,
         unpriced: None,
         taxed_at_zero: Vec::new(),
+        bodies: Vec::new(),
         failure: Some(why),
     };
     FoldOutcome { digest: digest(&billed), billed, lacks_input: false }

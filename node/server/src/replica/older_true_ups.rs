@@ -11,7 +11,6 @@ use reckoner_shard::billing::floors::unposted::settled_years;
 use reckoner_shard::machine::invoicing::fold_source::FoldSource;
 use reckoner_shard::machine::invoicing::history::{HistoryPage, read_record};
 use reckoner_shard::machine::query::View;
-use reckoner_shard::placement::slot_of;
 
 use super::stored_bills::{FoldUnavailable, body, content, decode};
 use crate::peers::history::CyclesWith;
@@ -59,11 +58,11 @@ fn cycles_with(
     if !cycles.is_stored(cycle) {
         return Ok(CyclesWith { cycles, in_page: BTreeMap::new() });
     }
-    let hashes = Vec::from_iter(view.slot(slot_of(root.as_str())).into_iter().flat_map(|slot| slot.pages_of(cycle)));
-    let mut correction = None;
-    for hash in hashes.into_iter().rev() {
+    let (mut correction, mut search) = (None, view.search_pages(root, cycle).map_err(FoldUnavailable::Refused)?);
+    while let Some(hash) = search.next() {
         let page =
             HistoryPage::read(&content(resources, view, root, cycle, hash)?).map_err(FoldUnavailable::Refused)?;
+        search.expand(&page);
         if page.corrects(root) {
             correction = Some(page);
         } else if let Some(stored) =

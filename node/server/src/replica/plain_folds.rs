@@ -1,4 +1,4 @@
-//! A replica's folds of plain customers, a slot at a time. As in [`super::folds`], stored bodies are on this node's
+//! Machine version 3: a replica's folds of plain customers, a slot at a time. As in [`super::folds`], stored bodies are on this node's
 //! disk before their hashes are told to anybody, and what a majority agrees on is compared with them here. Most bills
 //! need no disk before: the entry that issues them makes the page that holds them.
 //!
@@ -20,8 +20,9 @@ use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::command::PlainBill;
 use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::invoicing::fold_source::NoSource;
-use reckoner_shard::machine::plain::plain_fold::{DoubleFold, PlainWriters};
 use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::record::standings::CloseStage;
+use reckoner_shard::machine::v3::plain_fold::{DoubleFold, PlainWriters};
 use tokio::sync::{Notify, watch};
 
 use super::billing;
@@ -80,7 +81,7 @@ impl PlainFolds {
             let (done, result) = watch::channel(None);
             begun.insert(data.slot, SlotFold { cut, result, _writers: self.writers() });
             job.push((data.slot, done));
-            customers += data.plain_standing(cycle).cut;
+            customers += data.plain_stage_counts(cycle)[CloseStage::Cut];
             if customers >= JOB_CUSTOMERS {
                 self.spawn(view, std::mem::take(&mut job));
                 customers = 0;
@@ -181,7 +182,7 @@ impl PlainFolds {
         let (folds, view) = (self.clone(), Arc::new(view.only(&slots)));
         task::spawn(async move {
             // Turns are never closed.
-            let _turn = folds.resources.fold_turns.plain.acquire().await;
+            let _turn = folds.resources.fold_turns.batches.acquire().await;
             let all = folds.work(view, slots).await;
             job.into_iter().zip(all).for_each(|((_, done), bills)| drop(done.send_replace(Some(bills))));
             folds.wake.notify_one();

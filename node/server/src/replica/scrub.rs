@@ -85,7 +85,9 @@ impl Scrubber {
         for (cycle, slot) in parts {
             let Some(view) = self.registry.view_of_slot(self.shard, slot).await else { return };
             let of_slot = Arc::new(view.only(&[slot]));
-            let Ok(contents) = contents::named(&self.resources, &of_slot, cycle).await.map(|named| named.ids) else {
+            let Ok(contents::NamedContents { ids: contents, pages, .. }) =
+                contents::named(&self.resources, &of_slot, cycle).await
+            else {
                 return;
             };
             let mut left = &contents[from.map_or(0, |last| contents.partition_point(|id| *id <= last))..];
@@ -93,7 +95,7 @@ impl Scrubber {
                 let Ok(read) = contents::verify(&self.resources, left, BYTES_AT_ONCE as usize).await else { return };
                 for (id, copies) in left.iter().zip(&read) {
                     // A page is kept twice, so that a node alone survives the loss of one.
-                    let is_weak = copies.sound == 1 && copies.damaged > 0 && of_slot.pages_of(cycle).contains(id);
+                    let is_weak = copies.sound == 1 && copies.damaged > 0 && pages.binary_search(id).is_ok();
                     if copies.sound == 0 || is_weak {
                         self.mend(*id, is_weak).await;
                     }

@@ -81,15 +81,6 @@ impl Shard {
         self.ask(|reply| Message::Due { question, reply }).await
     }
 
-    /// Packs the customers that were not changed since the previous call. Other work goes on between its steps.
-    pub(crate) async fn pack_idle_customers(&self) -> Result<(), Error> {
-        let mut ends_period = true;
-        while self.ask(|reply| Message::Pack { ends_period, reply }).await? {
-            ends_period = false;
-        }
-        Ok(())
-    }
-
     /// What of the bills and archives that the state names is missing on this disk.
     pub fn completeness(&self) -> &Arc<Completeness> {
         &self.parts.completeness
@@ -273,7 +264,9 @@ impl Shard {
 
     async fn stamp_and_propose(&self, commands: &[Command]) -> Result<AppliedProposal, Error> {
         let reading = self.reading_closely().await;
-        let cuts = commands.iter().any(|command| matches!(command, Command::Cut { .. } | Command::CutPlain { .. }));
+        let cuts = commands
+            .iter()
+            .any(|command| matches!(command, Command::CutDue { .. } | Command::Cut { .. } | Command::CutPlain { .. }));
         if let Some(reason) = reading.as_ref().filter(|_| cuts).and_then(TimeReading::doubt) {
             return Err(Error::Unavailable { reason });
         }
@@ -428,6 +421,7 @@ pub fn outcomes_of(outcome: &[u8]) -> Result<Vec<CommandOutcome>, Error> {
 /// How many customers a command cuts or bills. A slot counts as many.
 fn customers_closed(command: &Command) -> usize {
     match command {
+        Command::CutDue { cuts, .. } => cuts.len(),
         Command::Cut { .. } => 1,
         Command::Billed { roots, .. } => roots.len(),
         Command::BilledPlain { bills, .. } => bills.len(),

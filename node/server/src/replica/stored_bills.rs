@@ -7,6 +7,7 @@ use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
+use reckoner_shard::base::work_counts::BILL_READS;
 use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::billing::body::codec;
 use reckoner_shard::machine::invoicing::contents::ContentId;
@@ -46,6 +47,7 @@ pub(super) fn body(
     cycle: CycleId,
     hash: Hash,
 ) -> Result<BillBody, FoldUnavailable> {
+    BILL_READS.add();
     decode(&content(resources, view, root, cycle, hash)?)
 }
 
@@ -57,6 +59,7 @@ pub(super) fn cached_body(
     cycle: CycleId,
     hash: Hash,
 ) -> Result<BillBody, FoldUnavailable> {
+    BILL_READS.add();
     if let Some(cached) = resources.parsed_bills.get(&hash) {
         return Ok(BillBody::clone(&cached));
     }

@@ -12,7 +12,7 @@ use reckoner_shard::billing::body::bill::bill_number;
 use reckoner_shard::books::ledger::ItemKey;
 use reckoner_shard::books::notify::event::{Event, EventKind};
 use reckoner_shard::machine::invoicing::contents::ContentId;
-use reckoner_shard::machine::plain::issued_month::MonthPages;
+use reckoner_shard::machine::pages::issued_month::MonthPages;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::SlotData;
 use reckoner_shard::placement::slot_of;
@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use super::context::Context;
 use crate::base::error::ApiError;
 use crate::base::workers;
-use crate::peers::contents;
+use crate::peers::history;
 
 /// A bill can belong to the next cycle, and a customer's calendar can be ahead of UTC.
 const CYCLES_AHEAD: u32 = 2;
@@ -214,13 +214,7 @@ async fn read_cycle(
     cycle: CycleId,
     customers: BTreeSet<AccountId>,
 ) -> Result<BTreeMap<BillKey, String>, String> {
-    let (hashes, mut pages) = (Vec::from_iter(data.pages_of(cycle)), BTreeMap::new());
-    for hash in hashes {
-        if let Some(bytes) = contents::read_unless_lost(context, ContentId { cycle, slot: data.slot, hash }).await? {
-            pages.insert(hash, bytes);
-        }
-    }
-
+    let pages = history::pages(context, &data, cycle).await?;
     let list = move || {
         let content = |id: &ContentId| pages.get(&id.hash).map(|bytes| bytes.to_vec());
         let stored = MonthPages::read(&data, cycle, &content);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use reckoner_shard::base::id::ShardId;
+use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::CycleId;
 
 use super::context::Context;
@@ -34,7 +35,6 @@ pub async fn of_all(context: &Arc<Context>, cycle: CycleId) -> Result<LostBillsR
     Ok(all)
 }
 
-/// A lost archive page stands for all archived customers of its slot, because only the page says which it holds.
 pub async fn here(context: &Arc<Context>, request: LostBillsRequest) -> Result<LostBillsReply, ApiError> {
     let cycle = CycleId::from_ordinal(request.cycle).ok_or_else(|| ApiError::invalid("the cycle does not exist"))?;
     let view = shard_client::read(context, ShardId(request.shard), None, Freshness::Linearizable).await?.view;
@@ -43,14 +43,11 @@ pub async fn here(context: &Arc<Context>, request: LostBillsRequest) -> Result<L
 
     let mut reply = LostBillsReply::default();
     for data in BTreeSet::from_iter(lost.iter().map(|id| id.slot)).into_iter().filter_map(|slot| view.slot(slot)) {
-        let lacks_page = data.pages_of(cycle).into_iter().any(|hash| hashes.contains(&hash));
         let closed = data.roots.iter().filter(|root| (root.first()..root.open()).contains(&cycle));
         for root in closed.filter(|root| root.closing() != Some(cycle)) {
-            let is_lost = if lacks_page && root.peek().cycles.is_stored(cycle) {
-                true
-            } else {
-                let cycles = history::cycles_with(context, &view, root.name(), cycle).await?.cycles;
-                cycles.bills_of(cycle).any(|(_, bill)| hashes.contains(&bill.body_hash))
+            let is_lost = match history::cycles_with(context, &view, root.name(), cycle).await {
+                Err(refusal) if refusal.reason == Reason::BillLost => true,
+                found => found?.cycles.bills_of(cycle).any(|(_, bill)| hashes.contains(&bill.body_hash)),
             };
             reply.customers += u64::from(is_lost);
             reply.named.extend((is_lost && reply.named.len() < NAMED_MAX).then(|| root.name().to_string()));

@@ -10,7 +10,7 @@ use reckoner_shard::base::numbering::NumberPattern;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::body::bill::bill_number;
 use reckoner_shard::machine::invoicing::contents::ContentId;
-use reckoner_shard::machine::plain::issued_month::MonthPages;
+use reckoner_shard::machine::pages::issued_month::MonthPages;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::SlotData;
 use reckoner_shard::placement::SLOTS;
@@ -21,7 +21,7 @@ use crate::base::error::ApiError;
 use crate::base::internal::rpc::internal;
 use crate::base::internal::{CounterRange, NumberedBill, NumbersReply, NumbersRequest, SeriesUse};
 use crate::base::workers;
-use crate::peers::contents;
+use crate::peers::history;
 use crate::store::bills::BillStore as _;
 
 /// The bills with these invoice numbers. A number whose bill cannot be read has an entry without a customer.
@@ -68,11 +68,7 @@ pub async fn here(context: &Arc<Context>, request: NumbersRequest) -> Result<Num
     }
 
     for (data, cycle, numbers) in on_worker(context, move || locate(&view, &request.numbers)).await? {
-        let mut pages = BTreeMap::new();
-        for hash in data.pages_of(cycle) {
-            let page = contents::read_unless_lost(context, ContentId { cycle, slot: data.slot, hash }).await;
-            pages.extend(page.map_err(ApiError::unavailable)?.map(|bytes| (hash, bytes)));
-        }
+        let pages = history::pages(context, &data, cycle).await.map_err(ApiError::unavailable)?;
         let node = context.clone();
         let read = move || {
             let content =

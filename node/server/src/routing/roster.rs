@@ -12,12 +12,14 @@ use reckoner_sdk::proto::{CustomerCalendar, Cycle, Hierarchy, Version};
 use reckoner_shard::account::tree::Hierarchy as Tree;
 use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::id::{AccountId, CatalogueName, ShardId, Slot};
-use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::refusal::Reason;
+use reckoner_shard::base::rules::{Feature, supports};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::invoicing::cycle::{Cycles, Phase, Status as CycleStatus};
-use reckoner_shard::machine::customers::roots::Root;
-use reckoner_shard::machine::plain::plain_close::PlainStanding;
+use reckoner_shard::machine::invoicing::close_progress::StageCounts;
 use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::record::customer::Customer;
+use reckoner_shard::machine::record::standings::CloseStage;
 use reckoner_shard::machine::state::{Blobs as _, CatalogueVersion, State, newest};
 use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
 use tokio::time::{Instant, sleep};
@@ -35,6 +37,9 @@ use crate::peers::history;
 const PATIENCE: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_millis(50);
 
+/// Customers of a stage that a count lists as examples.
+const EXAMPLES_MAX: u32 = 100;
+
 /// What is asked of each hierarchy.
 #[derive(Clone, Debug, Default)]
 pub struct RosterQuery {
@@ -46,8 +51,10 @@ pub struct RosterQuery {
     pub cycle: Option<CycleId>,
     /// The hierarchy and its newest catalogue, not only the name.
     pub details: bool,
-    /// Of all, only exceptions have rows; plain customers are counted by slot.
+    /// Customers are counted by slot, except for those with rows. Those are `listed_open` customers that can be cut,
+    /// and a few of each other stage that has no bills. Before machine version 4 they are the exceptions.
     pub counts_plain: bool,
+    pub listed_open: u32,
     /// Nobody has a row.
     pub counts_only: bool,
 }
@@ -103,8 +110,9 @@ pub struct Part {
     pub shard: ShardId,
     pub position: Position,
     pub rows: Vec<Row>,
-    /// Where the cycle stands for the plain customers of each slot, if they are counted.
+    /// Where the cycle stands for the counted customers of each slot.
     pub plain: Vec<PlainSlot>,
+    pub machine: u32,
     /// The last name of a page that is full: what comes after it was not looked at.
     pub until: Option<AccountId>,
     staying: Vec<SlotRange>,
@@ -166,6 +174,7 @@ pub async fn of(
         cycle: asked.cycle.map_or(0, |cycle| cycle.ordinal()),
         details: asked.details,
         counts_plain: asked.counts_plain,
+        listed_open: asked.listed_open,
         counts_only: asked.counts_only,
         at_least: match freshness {
             Freshness::Linearizable => None,
@@ -193,39 +202,33 @@ pub async fn here(
 
     // How many bills a stored cycle has stands in its pages.
     let Some(cycle) = asked.cycle else { return Ok(part) };
-    let (mut slot, mut counts, mut in_shadow) = (None, BTreeMap::new(), BTreeSet::new());
-    for row in &mut part.rows {
-        if row.standing != CycleStage::Issued(0) || !read.view.cycles(&row.root)?.is_stored(cycle) {
+    let (mut slot, mut closes) = (None, BTreeMap::new());
+    for row in part.rows.iter_mut().filter(|row| row.standing == CycleStage::Issued(0)) {
+        let customer = read.view.root(&row.root)?;
+        if cycle >= customer.oldest_in_memory() || asked.counts_plain && customer.was_plain(cycle) {
             continue;
         }
-        if asked.counts_plain && read.view.was_plain(&row.root, cycle) {
-            continue;
-        }
-        let own = slot_of(row.root.as_str());
-        if slot.replace(own) != Some(own) {
-            let stored = async {
-                let counts = history::bill_counts(context, &read.view, own, cycle).await?;
-                Ok::<_, Refusal>((counts, history::shadow_roots(context, &read.view, own, cycle).await?))
-            };
-            (counts, in_shadow) = match stored.await {
+        let home = slot_of(row.root.as_str());
+        if let Some(data) = read.view.slot(home).filter(|_| slot.replace(home) != Some(home)) {
+            closes = match history::closes(context, data, cycle).await {
                 // A lost archive must not stop the close of other customers.
-                Err(refusal) if refusal.reason == Reason::BillLost => Default::default(),
-                counts => counts?,
+                Err(refusal) if refusal.reason == Reason::BillLost => BTreeMap::new(),
+                closes => closes?,
             };
         }
-        if let Some(bills) = counts.get(row.root.as_str()) {
-            (row.standing, row.is_shadow) = (CycleStage::Issued(*bills), in_shadow.contains(row.root.as_str()));
+        if let Some((bills, is_shadow)) = closes.get(row.root.as_str()) {
+            (row.standing, row.is_shadow) = (CycleStage::Issued(*bills), *is_shadow);
         }
     }
     Ok(part)
 }
 
 /// Where a cycle stands. Of one that is stored the bills are not counted.
-fn stage_of(root: &Root, cycle: CycleId) -> CycleStage {
+fn stage_of(root: &Customer, cycle: CycleId) -> CycleStage {
     if root.closing() == Some(cycle) {
         CycleStage::Cut
     } else if (root.first()..root.open()).contains(&cycle) {
-        CycleStage::Issued(root.closing_bills(cycle))
+        CycleStage::Issued(if cycle < root.oldest_in_memory() { 0 } else { root.cycles().closing_bills(cycle) as u64 })
     } else if cycle < root.first() || root.is_after_end(cycle) {
         CycleStage::None
     } else {
@@ -249,7 +252,10 @@ fn part(
         }
     }
     let find = |name: &AccountId| view.root(name).ok();
-    let roots: Vec<&Root> = match &asked.page {
+    let counted = asked.cycle.filter(|_| asked.counts_plain);
+    let (plain, uncounted) =
+        counted.map(|cycle| count(view, (cycle, view.stamp.max(context.clock.now())), asked)).unwrap_or_default();
+    let roots: Vec<&Customer> = match &asked.page {
         _ if asked.counts_only => Vec::new(),
         _ if !asked.roots.is_empty() => asked.roots.iter().filter_map(find).collect(),
         Some(page) if !page.search.is_empty() => {
@@ -258,22 +264,42 @@ fn part(
             found.into_iter().filter_map(find).collect()
         }
         Some(page) => view.roots_after(page.after.as_ref(), page.most).into_iter().filter_map(find).collect(),
-        None if asked.counts_plain => {
-            view.exceptions().filter(|root| asked.cycle.is_none_or(|cycle| !root.is_after_end(cycle))).collect()
-        }
+        None if asked.counts_plain => uncounted,
         None => view.roots().filter_map(|(_, name)| find(name)).collect(),
     };
     let rows: Vec<Row> =
         roots.into_iter().map(|root| row(context, shard, view, root, asked)).collect::<Result<_, _>>()?;
+    Ok(Part { shard, position, until: end_of_page(&rows, asked), rows, plain, machine: view.machine, staying, leaving })
+}
 
-    let cycle = asked.cycle.filter(|_| asked.counts_plain);
-    let plain = view.slots.values().filter_map(|data| {
-        let standing = Some(data.plain_standing(cycle?)).filter(|own| *own != PlainStanding::default());
-        let PlainStanding { open, cut, behind, issued, bills } = standing?;
-        let shadow_bills = data.plain_shadow_bills(cycle?);
-        Some(PlainSlot { slot: data.slot.0.into(), open, cut, behind, issued, bills, shadow_bills })
-    });
-    Ok(Part { shard, position, until: end_of_page(&rows, asked), rows, plain: plain.collect(), staying, leaving })
+/// The counts of each slot, and the customers that they leave out.
+fn count<'v>(
+    view: &'v View,
+    (cycle, now): (CycleId, Timestamp),
+    asked: &RosterQuery,
+) -> (Vec<PlainSlot>, Vec<&'v Customer>) {
+    use CloseStage::{Behind, Cut, Issued, Open, Running};
+    let (mut slots, mut uncounted, mut wanted) = (Vec::new(), Vec::new(), StageCounts::default());
+    [Behind, Running, Cut].into_iter().for_each(|stage| wanted[stage] = EXAMPLES_MAX);
+    wanted[Open] = asked.listed_open;
+    for data in view.slots.values() {
+        let counts = if supports(view.machine, Feature::OneClose) {
+            let mut counts = data.stage_counts(cycle, now);
+            uncounted.extend(data.take_customers((cycle, now), &mut counts, &mut wanted));
+            counts
+        } else {
+            let all = data.roots.numbered().take_while(|_| !asked.counts_only);
+            let exceptions = all.filter(|(number, _)| !data.roots.is_in_cohort(*number)).map(|(_, customer)| customer);
+            uncounted.extend(exceptions.filter(|customer| !customer.is_after_end(cycle)));
+            data.plain_stage_counts(cycle)
+        };
+        let [open, cut, behind, running, issued] = [Open, Cut, Behind, Running, Issued].map(|stage| counts[stage]);
+        let (bills, shadow_bills) = data.closing_bills(cycle);
+        if counts != StageCounts::default() || bills > 0 {
+            slots.push(PlainSlot { slot: data.slot.0.into(), open, cut, behind, running, issued, bills, shadow_bills });
+        }
+    }
+    (slots, uncounted)
 }
 
 fn end_of_page(rows: &[Row], asked: &RosterQuery) -> Option<AccountId> {
@@ -281,7 +307,7 @@ fn end_of_page(rows: &[Row], asked: &RosterQuery) -> Option<AccountId> {
     rows.last().filter(|_| is_full).map(|row| row.root.clone())
 }
 
-fn row(context: &Context, shard: ShardId, view: &View, own: &Root, asked: &RosterQuery) -> Result<Row, ApiError> {
+fn row(context: &Context, shard: ShardId, view: &View, own: &Customer, asked: &RosterQuery) -> Result<Row, ApiError> {
     let root = own.name().clone();
     let standing = asked.cycle.map_or(CycleStage::None, |cycle| match stage_of(own, cycle) {
         // Its slot has counted the bill, also where the cycle was recalled since.
@@ -292,12 +318,14 @@ fn row(context: &Context, shard: ShardId, view: &View, own: &Root, asked: &Roste
         true => (Some(Box::new(hierarchy(context, view, &root, shard)?)), newest_catalogue(view, &root).map(Box::new)),
         false => (None, None),
     };
-    let can_compact = asked.counts_plain && asked.cycle.is_some_and(|cycle| view.becomes_plain(own, cycle));
+    let can_compact = asked.cycle.filter(|_| asked.counts_plain).zip(view.slot(slot_of(root.as_str()))).is_some_and(
+        |(cycle, data)| data.roots.number_of(&root).is_some_and(|number| data.can_compact(number, cycle, view.machine)),
+    );
     let calendar = if asked.details { own.calendar().clone() } else { Calendar::default() };
     let is_busy = !asked.counts_plain && own.is_busy();
     let exact_ids_from = asked.details.then(|| view.exact_ids_from(&root));
-    let is_shadow =
-        matches!(standing, CycleStage::Issued(1..)) && asked.cycle.is_some_and(|cycle| own.closed_in_shadow(cycle));
+    let is_shadow = matches!(standing, CycleStage::Issued(1..))
+        && asked.cycle.is_some_and(|cycle| own.cycles().is_shadow(cycle) == Some(true));
     Ok(Row { standing, is_shadow, is_busy, can_compact, hierarchy, catalogue, calendar, exact_ids_from, root })
 }
 
@@ -438,6 +466,7 @@ pub fn part_out(part: Part) -> RootsPart {
         leaving: part.leaving.iter().map(|slot| u32::from(*slot)).collect(),
         rows: part.rows.into_iter().map(row).collect(),
         plain: part.plain,
+        machine: part.machine,
     }
 }
 
@@ -480,6 +509,7 @@ fn part_in(shard: ShardId, part: RootsPart, asked: &RosterQuery) -> Result<Part,
         until: end_of_page(&rows, asked),
         rows,
         plain: part.plain,
+        machine: part.machine,
         staying: part.staying.iter().map(span).collect::<Result<_, _>>()?,
         leaving: part.leaving.into_iter().map(slot).collect::<Result<_, _>>()?,
     })

@@ -14,5 +14,5 @@ mod shape;
 pub mod shortfall_line;
 mod tables;
 pub mod view;
-pub(super) mod wire;
+pub(crate) mod wire;
 pub(super) mod wire_values;

@@ -1,13 +1,15 @@
 //! Lists the documents of a cycle. Voided bills and one-off invoices are listed like any other, but rating and credit
 //! notes must not count them as part of what the cycle has charged.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::cycle::{BillingRun, Cycles, IssuedBill, OffCycleBills, Phase};
+use super::cycle::{BillingRun, Cycles, IssuedBill, OffCycleBills, Phase, post};
 use super::kind::{Cause, Kind, Refund};
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
+use crate::base::money::Money;
 use crate::base::time::CycleId;
+use crate::contract::balance::{BalanceKey, BalanceKind};
 
 /// A document with the run that issued it. The bills of a close have no run.
 type ListedBill<'a> = (Option<&'a BillingRun>, &'a IssuedBill);
@@ -42,7 +44,7 @@ impl IssuedBill {
 
 impl Cycles {
     /// The number of bills that the close of a cycle in memory has issued.
-    pub(crate) fn closing_bills(&self, cycle: CycleId) -> usize {
+    pub fn closing_bills(&self, cycle: CycleId) -> usize {
         self.find(cycle).map_or(0, |cut| if let Phase::Issued { bills, .. } = &cut.phase { bills.len() } else { 0 })
     }
 
@@ -122,6 +124,26 @@ impl Cycles {
             let is_first = payers.insert(&bill.payer);
             has_notes || is_first || run.is_none_or(|run| run.cause != Cause::TopUp)
         })
+    }
+
+    /// What the bills of an open cycle have drawn. `None` if its balances also depend on their lines: after a credit
+    /// note, or if a bill may have invoiced what an earlier one overdrew.
+    #[doc(hidden)]
+    pub fn recorded_draws(&self, cycle: CycleId) -> Option<BTreeMap<BalanceKey, Money>> {
+        let mut later = self.off_cycle.iter().filter(|bills| bills.run.cycle >= cycle);
+        if cycle < self.open || later.any(|bills| matches!(bills.run.cause, Cause::Refund(_) | Cause::Void(_))) {
+            return None;
+        }
+        let (mut drawn, mut is_funded) = (BTreeMap::new(), false);
+        for bills in self.off_cycle_of(cycle).filter(|bills| !matches!(bills.run.cause, Cause::OneOff(_))) {
+            let has = |kind: BalanceKind| bills.postings.iter().any(|posting| posting.balance.kind == kind);
+            if has(BalanceKind::Refunded) || is_funded && bills.run.cause != Cause::TopUp {
+                return None;
+            }
+            is_funded |= has(BalanceKind::Credit) || has(BalanceKind::Prepayment);
+            bills.postings.iter().for_each(|posting| post(&mut drawn, &posting.balance, posting.amount));
+        }
+        Some(drawn)
     }
 
     /// The other documents that limit a credit for a bill: the refunds of a one-off invoice, or else all rated bills

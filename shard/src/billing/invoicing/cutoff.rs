@@ -18,7 +18,7 @@ impl Cycles {
     }
 
     /// When a cycle can first be cut on request: at its end, or on the customer's last day of service.
-    pub(super) fn earliest_cut(&self, cycle: CycleId) -> Timestamp {
+    pub(crate) fn earliest_cut(&self, cycle: CycleId) -> Timestamp {
         let last_day = self.ends_on.map(|day| self.calendar.instant(Timestamp(day.0 - DAY)));
         last_day.into_iter().fold(self.end(cycle), Ord::min)
     }

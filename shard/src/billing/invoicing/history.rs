@@ -11,8 +11,12 @@ use super::kind::Cause;
 use crate::base::hash::Hash;
 use crate::base::time::{CycleId, Timestamp, YEAR};
 
-/// Closed cycles that always stay in memory: nearly all late usage and refunds are of these.
+/// Closed cycles that stay in memory before machine version 4.
 pub const RECENT_CYCLES: usize = 2;
+
+/// In place of the hash of a record that was stored by its cycle's close. A cycle has one such record, so its month
+/// names it.
+pub(crate) const CLOSING_RECORD: Hash = [0; 32];
 
 /// Bytes of one stored cycle. It comes back in one entry of the log, so a larger one stays in memory.
 pub const RECORD_BYTES_MAX: usize = 6 << 20;
@@ -59,10 +63,15 @@ impl CarryForward {
 }
 
 impl Cycles {
-    /// The cycle that may leave memory now: it is the oldest, and nothing of it waits for a bill.
+    /// The cycle that may leave memory before machine version 4.
     pub fn storable(&self) -> Option<CycleId> {
+        self.storable_keeping(RECENT_CYCLES)
+    }
+
+    /// The oldest cycle, if nothing of it waits for a bill and it is not among the `kept` newest closed ones.
+    pub(crate) fn storable_keeping(&self, kept: usize) -> Option<CycleId> {
         let cycle = self.oldest_in_memory();
-        let is_old = self.cut.len() - usize::from(self.closing().is_some()) > RECENT_CYCLES;
+        let is_old = self.cut.len() - usize::from(self.closing().is_some()) > kept;
         let is_billed = !self.late.contains_key(&cycle) && self.run.as_ref().is_none_or(|run| run.cycle != cycle);
         (is_old && is_billed && !self.is_recalled && self.record_bytes(cycle) <= RECORD_BYTES_MAX).then_some(cycle)
     }

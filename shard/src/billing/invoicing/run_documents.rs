@@ -21,6 +21,9 @@ use crate::billing::plans::plan_purchases::{plan_purchases, purchases_with};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::pricing::order::Stage;
 
+/// [`fold`], or a function with the same results that keeps its memory.
+pub(crate) type Fold<'a> = &'a mut dyn FnMut(&FoldInput<'_>) -> Result<Vec<BillBody>, FoldError>;
+
 /// A close, an estimate or a bill run.
 #[derive(Clone, Copy)]
 pub(crate) struct RatingRun<'a> {
@@ -36,7 +39,7 @@ pub(crate) struct RatingRun<'a> {
 impl RatingRun<'_> {
     /// The new bills by payer, followed by the credit notes that a void issues again. Also returns the number of series
     /// without a price.
-    pub fn documents(self, input: FoldInput<'_>) -> Result<(Vec<BillBody>, u32), FoldError> {
+    pub fn documents(self, input: FoldInput<'_>, fold_cycle: Fold<'_>) -> Result<(Vec<BillBody>, u32), FoldError> {
         let RatingRun { kind, earlier, credit_rules, .. } = self;
         let voided = self.void.filter(|_| credit_rules.has_open_items()).map_or(&[][..], |(_, voided)| voided);
         let mut input = after(input, earlier);
@@ -54,7 +57,7 @@ impl RatingRun<'_> {
         let (mut bills, unpriced) = match kind {
             Kind::Purchase => (self.purchases(&input)?, 0),
             _ => {
-                let mut whole = fold(&input)?;
+                let mut whole = fold_cycle(&input)?;
                 if kind == Kind::Reissue
                     && repeats_cycle(&input, &whole, earlier.iter().chain(voided))
                     && changes_draws(&input, &whole)

@@ -13,6 +13,7 @@ use crate::account::tree::Hierarchy;
 use crate::base::id::{AccountId, GroupName};
 use crate::base::rules::Rules;
 use crate::base::time::{CycleId, Period, Timestamp};
+use crate::base::work_counts::PLAN_EXPANSIONS;
 use crate::billing::v3;
 use crate::contract::document::Settle;
 use crate::contract::scope::Subject;
@@ -65,6 +66,7 @@ pub fn expand(
     (cycle, rules): (CycleId, Rules),
 ) -> Option<(Contract, PlanTerms)> {
     contract.plans().next()?;
+    PLAN_EXPANSIONS.add();
     let (calendar, mut expanded, mut terms) = (&hierarchy.calendar, contract.clone(), PlanTerms::default());
     let period = calendar.period(cycle);
     expanded.subscriptions.retain(|own| !matches!(own.what, SubscribedItem::Plan(_)));

@@ -10,7 +10,6 @@ use crate::billing::fold::{ExpandedTerms, fold_under};
 use crate::billing::fold_memory::FoldMemory;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::invoicing::difference::further;
-use crate::billing::rating::rating_input::CounterOrder;
 use crate::contract::subscription::Subscription;
 use crate::contract::terms::Contract;
 
@@ -112,7 +111,7 @@ fn advance_increase(
     let mut payable = |contract: &Option<Contract>| {
         let contract @ Some(_) = contract.as_ref() else { return Ok(0) };
         let (input, plans) = (FoldInput { contract, ..input.clone() }, PlanTerms::default());
-        let (bills, _) = fold_under((&input, CounterOrder::Any), (contract, &plans), memory)?;
+        let (bills, _) = fold_under(&input, (contract, &plans), memory)?;
         let overflow = || FoldError::Overflow { what: format!("the charge for subscription {}", ids.join(" and ")) };
         checked_sum(bills.iter().map(|bill| bill.payable)).map(|total| total.0).ok_or_else(overflow)
     };

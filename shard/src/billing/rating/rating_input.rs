@@ -4,7 +4,6 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::Arc;
 
 use super::attribute::netted;
 use super::measure::{ActivePeriod, MeasuredSeries};
@@ -62,20 +61,11 @@ pub(in crate::billing) fn with_sizes<'a>(
     counters
 }
 
-/// How the counters of a fold are given.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CounterOrder {
-    Any,
-    /// They are of one account and sorted by series and bucket. Those of one series share their dimensions in memory,
-    /// and have different buckets.
-    Sorted,
-}
-
 /// Sorts the counters, joins those of a series and finds out what prices it. `used` is empty, and gets the series.
 pub(in crate::billing) fn gather<'a>(
     input: &FoldInput<'a>,
     (contract, plans): (Option<&Contract>, &PlanTerms),
-    (counters, order): (&mut [Counter<'a>], CounterOrder),
+    counters: &mut [Counter<'a>],
     mut used: Vec<PricedSeries<'a>>,
 ) -> Result<RatingInput<'a>, FoldError> {
     let period = input.period();
@@ -83,9 +73,8 @@ pub(in crate::billing) fn gather<'a>(
     let dated: Vec<&Clause> = dated.filter(|own| own.is_active(input.cycle, &input.hierarchy.calendar)).collect();
     let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
     let agreements = contract.map_or(Agreements::NONE, |own| &own.agreements);
-    let is_sorted = order == CounterOrder::Sorted;
-    let has_one_each = !is_sorted && counters.is_sorted_by(|one, next| one.series < next.series);
-    if !is_sorted && !has_one_each {
+    let has_one_each = counters.is_sorted_by(|one, next| one.series < next.series);
+    if !has_one_each {
         // By value too, so that the order in which two counters of one bucket come cannot matter.
         counters.sort_by(|a, b| a.series.cmp(b.series).then_with(|| (a.bucket, a.value).cmp(&(b.bucket, b.value))));
     }
@@ -97,14 +86,11 @@ pub(in crate::billing) fn gather<'a>(
     while at < counters.len() {
         // Take the counters of one series. Series of one account share one lookup in the hierarchy.
         let first = counters[at];
-        let is_same = |own: &&Counter<'_>| match order {
-            CounterOrder::Sorted => Arc::ptr_eq(&own.series.dimensions, &first.series.dimensions),
-            CounterOrder::Any => !has_one_each && own.series.cmp(first.series).is_eq(),
-        };
+        let is_same = |next: &&Counter<'_>| !has_one_each && next.series.cmp(first.series).is_eq();
         let end = at + 1 + counters[at + 1..].iter().take_while(is_same).count();
         let account = &first.series.account;
         let (payer, group, periods) = match known {
-            Some((last, payer, group, periods)) if is_sorted || is_same_text(last.as_str(), account.as_str()) => {
+            Some((last, payer, group, periods)) if is_same_text(last.as_str(), account.as_str()) => {
                 (payer, group, periods)
             }
             _ => {

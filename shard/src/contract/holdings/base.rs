@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::memo::Memo;
+use super::mentions::Mentions;
 use crate::base::hash::Hash;
 use crate::contract::document::ContractDocument;
 
@@ -14,20 +15,20 @@ pub(crate) struct BaseContract {
     pub json: Box<[u8]>,
     pub hash: Hash,
     pub document: ContractDocument,
+    pub mentions: Mentions,
 }
 
 impl BaseContract {
     pub fn of(document: ContractDocument) -> Arc<BaseContract> {
         let json = document.canonical();
         let hash = blake3::hash(&json).into();
-        BASES.get(&hash).unwrap_or_else(|| BaseContract { json: json.into(), hash, document }.share())
+        BASES.get(&hash).unwrap_or_else(|| BaseContract::share(json.into(), hash, document))
     }
 
     /// Parses the JSON only if it was not in use recently.
     pub fn read(json: &[u8]) -> serde_json::Result<Arc<BaseContract>> {
         let hash = blake3::hash(json).into();
-        let parse =
-            || Ok(BaseContract { json: json.into(), hash, document: ContractDocument::from_json(json)? }.share());
+        let parse = || Ok(BaseContract::share(json.into(), hash, ContractDocument::from_json(json)?));
         BASES.get(&hash).map_or_else(parse, Ok)
     }
 
@@ -36,9 +37,9 @@ impl BaseContract {
         !self.document.pro_forma.is_empty() || self.document.bill_to.iter().any(|entry| entry.payer.is_some())
     }
 
-    fn share(self) -> Arc<BaseContract> {
-        let (hash, bytes) = (self.hash, self.json.len());
-        BASES.insert(hash, Arc::new(self), bytes)
+    fn share(json: Box<[u8]>, hash: Hash, document: ContractDocument) -> Arc<BaseContract> {
+        let (bytes, mentions) = (json.len(), Mentions::in_json(&json));
+        BASES.insert(hash, Arc::new(BaseContract { json, hash, document, mentions }), bytes)
     }
 }
 

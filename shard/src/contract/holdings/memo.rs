@@ -12,12 +12,18 @@ const GENERATION_BYTES: usize = 2 << 20;
 const ENTRY_BYTES: usize = 256;
 
 /// Results by a hash of all their inputs.
-pub(super) struct Memo<V>(Mutex<Generations<V>>);
+pub struct Memo<V>(Mutex<Generations<V>>);
 
 struct Generations<V> {
     young: BTreeMap<Hash, (Arc<V>, usize)>,
     young_bytes: usize,
     old: BTreeMap<Hash, (Arc<V>, usize)>,
+}
+
+impl<V> Default for Memo<V> {
+    fn default() -> Memo<V> {
+        Memo::new()
+    }
 }
 
 impl<V> Memo<V> {

@@ -42,12 +42,6 @@ impl SplitContract {
         SplitContract { base: BaseContract::of(document), holdings }
     }
 
-    /// Reads the JSON of a base and the encoded holdings.
-    pub(crate) fn read(base: &[u8], holdings: &[u8]) -> Result<SplitContract, String> {
-        let base = BaseContract::read(base).map_err(|error| error.to_string())?;
-        Ok(SplitContract { base, holdings: Holdings::decode(holdings)? })
-    }
-
     /// The whole contract, as users see it.
     pub fn view(&self) -> ContractDocument {
         let Holdings { root, subscriptions, clauses, grants, agreements, .. } = self.holdings.clone();

@@ -26,7 +26,7 @@ use crate::pricing::selector::PatternTexts;
 use crate::pricing::shared_terms::{SharedTerms, postal_rates_at, tax_rates_at};
 
 /// The address in a contract's `bill_to`. As on the invoice, it supplies what the profile leaves unset.
-#[derive(Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct ContractAddress {
     residence: Residence,
     location: Location,

@@ -8,8 +8,8 @@ use super::pending::PendingUsage;
 use super::rater::{OpenCycle, Rater};
 use crate::base::hash::Hash;
 use crate::base::time::{Period, Timestamp};
-use crate::machine::customers::roots::Root;
 use crate::machine::invoicing::fold_source::{FoldCounter, FoldSource};
+use crate::machine::record::customer::Customer;
 use crate::machine::state::{RootRow, SlotData, State, governing};
 use crate::usage::series::SeriesKey;
 
@@ -55,7 +55,7 @@ type Totals = BTreeMap<(SeriesKey, Option<u16>), FoldCounter>;
 
 impl RatingBasis {
     /// `None` if other cycles can affect the running one, since their usage changes no row.
-    pub fn of(state: &State, root: &Root, held: &PendingUsage, now: Timestamp) -> Option<RatingBasis> {
+    pub fn of(state: &State, root: &Customer, held: &PendingUsage, now: Timestamp) -> Option<RatingBasis> {
         let is_open = |time: i64| root.calendar().cycle_at(Timestamp(time)) == root.open();
         let is_alone = is_open(now.0 - TIME_TOLERANCE) && is_open(now.0 + TIME_TOLERANCE) && !root.is_busy();
         if !is_alone || root.series() as usize > COUNTERS_MAX {
@@ -100,8 +100,8 @@ impl Headroom {
         }
 
         let rated = rater.is_safely_within_caps(&further).then(|| {
-            let (balances, drawn_later, year_terms, earlier, counters) = Default::default();
-            let terms = FoldSource { balances, drawn_later, year_terms, earlier, counters, ..source.clone() };
+            let (balances, drawn_later, year_terms, earlier, drawn, counters) = Default::default();
+            let terms = FoldSource { balances, drawn_later, year_terms, earlier, drawn, counters, ..source.clone() };
             RatedUsage { cycle: (terms, Vec::new()), counters: current, reserved }
         });
         let valid = Period { from: source.hierarchy.calendar.local(rater.now), until: rater.entitlements.until };
@@ -130,7 +130,7 @@ impl Headroom {
     pub(super) fn covers(&self, data: &SlotData, pending: &PendingUsage) -> bool {
         let Some(RatedUsage { cycle: (source, _), counters: rated, reserved }) = &self.rated else { return false };
         let (mut counters, series) = (pending.counters(source), data.series_of(&self.basis.row).into_iter());
-        data.add_counters(series, (source.cycle, &source.catalogue), (&mut counters, &mut Vec::new()));
+        data.add_counters(series, (source.cycle, &source.catalogue), &mut counters);
         totals(counters).iter().all(|(key, counter)| match reserved.get(key) {
             Some(most) => (0..=most.value).contains(&counter.value) && counter.records <= most.records,
             None => rated.get(key) == Some(counter),

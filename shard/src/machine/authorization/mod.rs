@@ -11,6 +11,7 @@ pub mod rater;
 pub mod round;
 pub mod screening;
 pub mod totals;
+pub mod wallets;
 
 #[cfg(test)]
 mod headroom_test;

@@ -3,6 +3,7 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
+use super::wallets::Wallets;
 use crate::base::id::AccountId;
 use crate::base::money::{Money, Quantity};
 use crate::base::time::Timestamp;
@@ -10,6 +11,7 @@ use crate::billing::body::bill::BillBody;
 use crate::billing::fold::ExpandedTerms;
 use crate::billing::fold_memory::FoldMemory;
 use crate::billing::input::{Counter, FoldError, FoldInput};
+use crate::billing::invoicing::difference::after;
 use crate::billing::plans::grants::Grant;
 use crate::billing::plans::plan_terms::User;
 use crate::billing::standing::cap_totals::{CapTotal, FeeTotals, cap_totals};
@@ -17,7 +19,6 @@ use crate::billing::standing::entitlements::{CurrentCap, CurrentEntitlements};
 use crate::billing::standing::merging::{merge_accounts, tolerance};
 use crate::contract::terms::{Clause, Mechanism};
 use crate::machine::invoicing::fold_source::{FoldCounter, FoldSource};
-use crate::machine::invoicing::wallets::Wallets;
 use crate::pricing::catalogue::SkuIndex;
 
 /// Merging fewer counters than this saves nothing.
@@ -54,6 +55,15 @@ pub struct Remainder<'r, T> {
 }
 
 impl<'a> Rater<'a> {
+    /// `documents` include those that the source lists as earlier bills.
+    pub fn of(source: &'a FoldSource, documents: &[BillBody], now: Timestamp) -> Rater<'a> {
+        let mut input = after(source.input(), documents);
+        if input.drawn.is_empty() {
+            input.drawn.clone_from(&source.drawn);
+        }
+        Rater::new(input, now)
+    }
+
     pub fn new(mut input: FoldInput<'a>, now: Timestamp) -> Rater<'a> {
         let entitlements =
             CurrentEntitlements::at((input.contract, input.catalogue, input.hierarchy), input.cycle, now);
@@ -113,6 +123,15 @@ impl<'a> Rater<'a> {
     /// The balances after an interim bill now. Renewals and minimums that are not due yet do not count.
     pub fn current_wallets(&self) -> Result<Wallets, FoldError> {
         Ok(self.rate(&self.interim_input(&self.counters))?.wallets)
+    }
+
+    /// The balances that alerts and automatic top-ups watch. Charges that are not due yet count only under an
+    /// `unfunded` cap, which stops usage when the close would leave nothing.
+    pub fn watched_wallets(&self) -> Result<Wallets, FoldError> {
+        if !self.entitlements.has_unfunded_cap() {
+            return self.current_wallets();
+        }
+        Ok(self.rate(&FoldInput { counters: self.counters.clone(), ..self.input.clone() })?.wallets)
     }
 
     /// The credits and prepayments of the cycle.

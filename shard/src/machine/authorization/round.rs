@@ -15,7 +15,6 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
 use crate::billing::body::bill::BillBody;
 use crate::billing::input::FoldError;
-use crate::billing::invoicing::difference::after;
 use crate::billing::standing::entitlements::{CurrentCap, CurrentEntitlements};
 use crate::contract::agreement::Agreements;
 use crate::machine::invoicing::fold_source::{FoldCounter, FoldSource};
@@ -141,7 +140,7 @@ fn rater_of<'a>(
     earlier: &[BillBody],
     (now, other_day): (Timestamp, Option<Timestamp>),
 ) -> Rater<'a> {
-    let mut rater = Rater::new(after(source.input(), earlier), now);
+    let mut rater = Rater::of(source, earlier, now);
     if let Some(time) = other_day {
         let terms = (rater.input.contract, rater.input.catalogue, rater.input.hierarchy);
         rater.entitlements.add_caps(CurrentEntitlements::at(terms, source.cycle, time));

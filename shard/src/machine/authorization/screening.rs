@@ -14,12 +14,12 @@ use crate::base::time::{CycleId, MINUTE, SECOND, Timestamp};
 use crate::base::wide::power_of_ten;
 use crate::books::day::Day;
 use crate::books::payer::PackedPayer;
-use crate::machine::customers::roots::Root;
 use crate::machine::metering::counting::is_late;
 use crate::machine::metering::early_attributes::definition_of;
 use crate::machine::metering::record::content_hash;
 use crate::machine::metering::sealing::IdSearch;
 use crate::machine::metering::target::unknown_account;
+use crate::machine::record::customer::Customer;
 use crate::machine::state::{LiveSlot, State, governing, newest};
 use crate::pricing::catalogue::{Catalogue, Meter, MeterError, counted_of};
 use crate::pricing::document::Aggregation;
@@ -152,9 +152,7 @@ impl<'s> Screener<'s> {
         // An end without a date closes the last cycle before its end date.
         let times = call.records.iter().map(|record| record.start.min(Timestamp(self.now.0 + TIME_TOLERANCE)));
         let latest = times.fold(self.now, Timestamp::max);
-        let has_ended = root.settings().is_some_and(|hierarchy| {
-            hierarchy.end_reached(latest).is_some() || hierarchy.ends_on.is_some() && root.cycles().has_ended()
-        });
+        let has_ended = root.settings().end_reached(latest).is_some() || root.is_after_end(root.open());
         let denial = if has_ended { Some(Denial::Ended) } else { self.dunning_denial(call)? };
         Ok(ScreenedCall { denial, records })
     }
@@ -244,8 +242,7 @@ impl<'s> Screener<'s> {
         let root = &data.roots[self.customer];
         let cycle = root.calendar().cycle_at(self.now);
         Ok(call.accounts().find_map(|account| {
-            let payer =
-                root.own_hierarchy().and_then(|hierarchy| hierarchy.payer_of(account, cycle)).unwrap_or(account);
+            let payer = root.settings().payer_of(account, cycle).unwrap_or(account);
             let books = data.books.payer(&(self.customer, payer.clone())).map(PackedPayer::unpack)?;
             let mut denying = books.terms_of(policies).steps.iter().skip_while(|level| !level.deny);
             denying.find(|level| level.id == books.step()).map(|level| Denial::Dunning(level.id.clone()))
@@ -253,11 +250,8 @@ impl<'s> Screener<'s> {
     }
 }
 
-pub(super) fn is_member(root: &Root, account: &AccountId, at: Timestamp) -> bool {
-    match root.own_hierarchy() {
-        Some(hierarchy) => hierarchy.account(account).is_some_and(|account| account.is_member_at(at)),
-        None => account == root.name(),
-    }
+pub(super) fn is_member(root: &Customer, account: &AccountId, at: Timestamp) -> bool {
+    root.account(account).is_some_and(|account| account.is_member_at(at))
 }
 
 fn hold_for(record: &ExpectedRecord, meter: &Meter, expires: Timestamp) -> Result<Hold, Refusal> {

@@ -7,9 +7,9 @@ use crate::books::action::{BooksCommand, PayerAction, SlotAction};
 use crate::contract::changes::request::ChangeRequest;
 use crate::contract::grant_request::GrantRequest;
 use crate::contract::terms::Mechanism;
+use crate::machine::authorization::rater::Rater;
 use crate::machine::command::Command;
 use crate::machine::invoicing::fold_source::FoldSource;
-use crate::machine::invoicing::wallets::Wallets;
 use crate::machine::query::View;
 use crate::machine::receivables::bookkeeping::Bookkeeper;
 use crate::machine::state::Blobs;
@@ -54,7 +54,8 @@ impl View {
         let row = self.root_row(root)?;
         let split = row.contract_at(cycle).map(|version| row.split_version(version)).transpose()?;
         let top_ups = split.map(|(contract, _)| contract.holdings.grants.top_ups).unwrap_or_default();
-        let wallets = Wallets::at(source, documents, self.stamp)
+        let wallets = Rater::of(source, documents, self.stamp)
+            .watched_wallets()
             .map_err(|error| Refusal::new(Reason::InvalidDocument, error.to_string()))?;
         let now = source.hierarchy.calendar.local(self.stamp);
 

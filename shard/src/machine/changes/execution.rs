@@ -14,7 +14,7 @@ use crate::contract::changes::request::{ChangeRequest, CustomerChange, Subscript
 use crate::contract::grant_request::{Benefit, GrantRequest};
 use crate::machine::command::{Done, Effect};
 use crate::machine::customers::catalogues::check_not_pending;
-use crate::machine::invoicing::history::emit;
+use crate::machine::invoicing::contents::emit;
 use crate::machine::state::State;
 use crate::placement::slot_of;
 

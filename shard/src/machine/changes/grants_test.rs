@@ -33,11 +33,11 @@ pub(super) fn clause(id: &str, benefit: Benefit, months: Option<u32>) -> GrantRe
     })
 }
 
-pub(super) fn credit(id: &str, value: &str) -> GrantRequest {
+pub(in crate::machine) fn credit(id: &str, value: &str) -> GrantRequest {
     clause(id, Benefit::Credit(amount(value), CreditStage::Before), None)
 }
 
-pub(super) fn top_up(id: &str, value: &str) -> GrantRequest {
+pub(in crate::machine) fn top_up(id: &str, value: &str) -> GrantRequest {
     GrantRequest::TopUp { id: id.to_owned(), prepayment: None, amount: amount(value), is_automatic: false }
 }
 
@@ -52,7 +52,7 @@ fn prepare(store: &mut TestBillStore, request: &GrantRequest) -> Command {
     store.propose(ChangeRequest::Grant(request.clone())).unwrap().unwrap()
 }
 
-pub(super) fn grant(store: &mut TestBillStore, request: &GrantRequest) -> Result<Done, Reason> {
+pub(in crate::machine) fn grant(store: &mut TestBillStore, request: &GrantRequest) -> Result<Done, Reason> {
     store.change(ChangeRequest::Grant(request.clone()))
 }
 

@@ -140,7 +140,7 @@ fn ten_thousand_top_ups_leave_a_short_contract() {
     }
     store.restart();
     let versions = |store: &mut TestBillStore| store.shard.state.view().contracts(&account("acme")).unwrap();
-    assert_eq!(versions(&mut store).len(), 58 + 2 * monthly);
+    assert_eq!(versions(&mut store).len(), 60);
     assert!(versions(&mut store).iter().all(|version| version.json().len() < 2_000));
     for id in ["order-1", "order-77", &format!("order-{}", 60 * monthly - 1)] {
         assert_eq!(grant(&mut store, &top_up(id, "1.00")), Ok(Done::Unchanged));

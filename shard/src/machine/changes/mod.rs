@@ -11,10 +11,8 @@ mod subscription_events;
 mod top_up_invoice;
 
 #[cfg(test)]
-mod grants_test;
+pub(super) mod grants_test;
 #[cfg(test)]
 mod histories_test;
 #[cfg(test)]
-mod packing_test;
-#[cfg(test)]
-mod subscriptions_test;
+pub(super) mod subscriptions_test;

@@ -19,7 +19,7 @@ use crate::contract::changes::request::{ChangeRequest, Conditions, CustomerChang
 use crate::contract::changes::subscription_edits::SubscriptionEditor;
 use crate::contract::document::{ContractDocument, SubscriptionDocument, SubscriptionStatus};
 use crate::contract::grant_request::GrantRequest;
-use crate::contract::holdings::split::{SplitContract, split_hash};
+use crate::contract::holdings::split::SplitContract;
 use crate::contract::past_grants::GrantKey;
 use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::contract::timeline::first_difference;
@@ -56,13 +56,13 @@ impl Draft {
         against: Option<(&Catalogue, &Hierarchy)>,
         work: &Work,
     ) -> Result<(ContractVersion, Contract), Refusal> {
-        let (after, holdings) = (&self.after, self.after.holdings.encode());
-        let hash = split_hash(&after.base.hash, &holdings);
+        let (after, split) = (&self.after, SplitContent::new(self.after.clone(), self.overrides.clone()));
+        let hash = split.hash();
         let contract = match against {
             None => after.terms(hash, None)?,
             Some(against) => {
                 // Users must be able to apply the whole contract again.
-                if after.base.json.len() + JSON_FACTOR * holdings.len() > CONTRACT_BYTES_MAX {
+                if after.base.json.len() + JSON_FACTOR * split.holdings.len() > CONTRACT_BYTES_MAX {
                     check_size(&after.view().canonical())?;
                 }
                 let (contract, problems) = after.check(hash, against, work)?;
@@ -70,8 +70,6 @@ impl Draft {
                 contract.ok_or_else(|| refusal_of(&self.warnings))?
             }
         };
-        let split =
-            SplitContent { contract: after.clone(), holdings: holdings.into(), overrides: self.overrides.clone() };
         Ok((ContractVersion::amendment(self.effective, split, &contract), contract))
     }
 }

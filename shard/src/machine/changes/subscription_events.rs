@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::account::tree::Hierarchy;
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::Money;
 use crate::base::refusal::Refusal;
@@ -21,10 +22,13 @@ use crate::contract::subscription_history::{SubscriptionHistory, SubscriptionSum
 use crate::contract::timeline::{Phase, PhaseStatus};
 use crate::machine::command::Done;
 use crate::machine::customers::amendment::CatalogueOf;
-use crate::machine::customers::roots::Root;
-use crate::machine::state::{RootRow, State};
+use crate::machine::record::customer::Customer;
+use crate::machine::state::{AutomaticBills, RootRow, State};
 use crate::placement::slot_of;
 use crate::pricing::catalogue::Catalogue;
+
+/// An imported customer with more accounts raises events for its renewals.
+const PLAIN_ACCOUNTS_MAX: usize = 100;
 
 /// A call that has changed a subscription.
 pub(super) struct SubscriptionCall<'a> {
@@ -48,7 +52,7 @@ impl RootRow {
         catalogue_of: CatalogueOf<'_>,
     ) -> Option<Timestamp> {
         let raised_until = self.events_until();
-        if self.halted.is_some() || raised_until.is_none() && !(self.reports_renewals() && self.has_plans()) {
+        if self.halted.is_some() || !self.may_have_subscription_events() {
             return None;
         }
         // A restored shard compiles its catalogues with its first entry.
@@ -61,6 +65,10 @@ impl RootRow {
             // Only the stored day has to be set or cleared, as after an upgrade or a new plan version.
             _ => Some(now),
         }
+    }
+
+    pub(in crate::machine) fn may_have_subscription_events(&self) -> bool {
+        self.events_until().is_some() || self.reports_renewals() && self.has_plans()
     }
 
     /// Has the events of an imported customer begin after the day of its import.
@@ -80,6 +88,17 @@ impl RootRow {
 
     fn reports_renewals(&self) -> bool {
         self.cycles.schedule.reports_renewals || !(self.was_imported() && self.has_plain_terms())
+    }
+
+    /// Whether it has one payer, calendar months in UTC, no end date, and no bills between its closes.
+    pub(in crate::machine) fn has_plain_terms(&self) -> bool {
+        let Hierarchy { root, calendar, interim, .. } = &*self.hierarchy;
+        self.hierarchy.payers() == std::slice::from_ref(root)
+            && calendar.is_default()
+            && interim.is_none()
+            && self.hierarchy.ends_on.is_none()
+            && self.hierarchy.accounts().len() <= PLAIN_ACCOUNTS_MAX
+            && self.contracts.iter().all(|version| version.automatic == AutomaticBills::default())
     }
 
     /// Most customers without plans are recognised without reading their contracts.
@@ -202,7 +221,7 @@ impl State {
         before: Option<&RootRow>,
         call: Option<SubscriptionCall<'_>>,
     ) -> bool {
-        let row = self.customer(root).filter(|_| supports(self.machine, Feature::CustomerChanges)).map(Root::row);
+        let row = self.customer(root).filter(|_| supports(self.machine, Feature::CustomerChanges)).map(Customer::row);
         let Some(row) = row.filter(|row| before.is_some() || row.has_plans()) else { return false };
         let Some(catalogue) = self.catalogue_of(&row.hierarchy.catalogue, root, CycleId::LAST) else { return false };
         let raised_until = before.and_then(RootRow::events_until);
@@ -228,7 +247,7 @@ impl State {
         Some(self.customer(root)?.row()).filter(|row| row.has_plans()).map(|row| row.into_owned())
     }
 
-    fn customer(&self, root: &AccountId) -> Option<&Root> {
+    fn customer(&self, root: &AccountId) -> Option<&Customer> {
         let roots = &self.slots[usize::from(slot_of(root.as_str()).0)].as_ref()?.data.roots;
         roots.get(roots.number_of(root)?)
     }

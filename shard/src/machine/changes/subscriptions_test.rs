@@ -12,11 +12,11 @@ use crate::machine::tests::test_bill_store::{TestBillStore, money};
 use crate::machine::tests::test_shard::{document, time};
 use crate::pricing::catalogue::Catalogue;
 
-pub(super) fn with_plans() -> TestBillStore {
+pub(in crate::machine) fn with_plans() -> TestBillStore {
     with_plans_in(TestBillStore::new(None))
 }
 
-pub(super) fn with_plans_in(mut store: TestBillStore) -> TestBillStore {
+pub(in crate::machine) fn with_plans_in(mut store: TestBillStore) -> TestBillStore {
     let plan = |(name, amount, period, anchor, trial_days)| {
         let fees = [json!({"id": "seat", "amount": amount, "period": period, "in": "advance", "per_seat": true})];
         json!({"kind": "Plan", "name": name, "catalogue": "c", "effective": "2024-09-01", "anchor": anchor,
@@ -43,11 +43,11 @@ pub(super) fn request(day: Timestamp, mut fields: Value) -> SubscriptionRequest 
     }
 }
 
-pub(super) fn change(store: &mut TestBillStore, day: &str, fields: Value) -> Result<Done, Reason> {
+pub(in crate::machine) fn change(store: &mut TestBillStore, day: &str, fields: Value) -> Result<Done, Reason> {
     store.change(ChangeRequest::Subscription(request(time(day), fields)))
 }
 
-pub(super) fn start(plan: &str) -> Value {
+pub(in crate::machine) fn start(plan: &str) -> Value {
     json!({"id": "main", "plan": plan})
 }
 

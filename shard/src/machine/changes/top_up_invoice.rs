@@ -26,8 +26,8 @@ use crate::contract::changes::request::CustomerChange;
 use crate::contract::terms::Mechanism;
 use crate::machine::command::{BilledRoot, Effect};
 use crate::machine::customers::cycle_address::CycleAddress;
+use crate::machine::invoicing::contents::emit;
 use crate::machine::invoicing::cycles::newest_bills;
-use crate::machine::invoicing::history::emit;
 use crate::machine::invoicing::run_inputs::RunContext;
 use crate::machine::numbering::selection::NumberRules;
 use crate::machine::query::View;
@@ -167,6 +167,7 @@ impl State {
             archive: None,
             unpriced: None,
             taxed_at_zero: Vec::new(),
+            bodies: Vec::new(),
             failure: None,
         };
         let needs =

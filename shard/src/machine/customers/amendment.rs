@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::contract_version::ContractVersion;
-use super::root_row::RootRow;
 use crate::base::hash::Hash;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::{Feature, supports};
@@ -14,6 +13,7 @@ use crate::contract::document::{ClauseDocument, ContractDocument, SubscriptionDo
 use crate::contract::subscription::Subscriber;
 use crate::contract::terms::Contract;
 use crate::contract::timeline::{Phase, first_difference, timeline};
+use crate::machine::record::root_row::RootRow;
 use crate::machine::state::CONTRACT_BYTES_MAX;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::limits::SUBSCRIPTION_CHANGES_MAX;

@@ -4,16 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::catalogue_holds::Requirements;
-use super::roots::Root;
 use crate::base::hash::Hash;
 use crate::base::id::{CatalogueName, MeterId, WaveName};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::machine::command::{Command, Done, Effect};
+use crate::machine::record::customer::Customer;
 use crate::machine::state::{
     CATALOGUE_VERSIONS_MAX, CATALOGUES_MAX, CatalogueVersion, PendingCatalogue, RootRow, SlotData, State,
 };
+use crate::placement::slot_of;
 use crate::pricing::catalogue::{Catalogue, Meter};
 use crate::pricing::meter_versions::DECLARE_ANOTHER;
 use crate::pricing::order::{DEFAULT_ORDER, bits_of};
@@ -205,9 +206,10 @@ impl State {
         changes_from: Option<Timestamp>,
     ) -> Result<(), Refusal> {
         let open = first_changeable;
-        let has_closed = |row: &Root| row.first() < open(row) || !supports(self.machine, Feature::CatalogueRevisions);
+        let has_closed =
+            |row: &Customer| row.first() < open(row) || !supports(self.machine, Feature::CatalogueRevisions);
         let later = &known[known.partition_point(|known| known.effective <= version.effective)..];
-        let is_repriced = |row: &Root| {
+        let is_repriced = |row: &Customer| {
             let until = later.iter().find(|next| next.is_for(row.name())).map_or(CycleId::LAST, |next| next.effective);
             row.first() < until && changes_from.is_none_or(|day| day < row.calendar().start(open(row).min(until)))
         };
@@ -239,11 +241,11 @@ impl State {
         if waves.dropped.is_empty() && waves.going_live.is_empty() && waves.going_shadow.is_empty() {
             return Ok(());
         }
-        let of = |names: &BTreeSet<WaveName>| -> Vec<(&Root, &WaveName)> {
+        let of = |names: &BTreeSet<WaveName>| -> Vec<(&Customer, &WaveName)> {
             let all = self.customers(name, version).filter_map(|root| Some((root, root.wave()?)));
             all.filter(|(root, wave)| names.contains(wave) && !root.is_after_end(version.effective)).collect()
         };
-        let names = |all: &[(&Root, _)]| listed(&Vec::from_iter(all.iter().map(|(root, _)| root.name().as_str())));
+        let names = |all: &[(&Customer, _)]| listed(&Vec::from_iter(all.iter().map(|(root, _)| root.name().as_str())));
 
         let orphans = of(&waves.dropped);
         if let Some((_, wave)) = orphans.first() {
@@ -266,7 +268,7 @@ impl State {
         }
 
         let mut closed = of(&waves.going_live);
-        closed.retain(|(root, _)| may_have_closed_in_shadow(root, version.effective));
+        closed.retain(|(root, _)| self.may_have_closed_in_shadow(root, version.effective));
         let Some((latest, wave)) = closed.iter().max_by_key(|(root, _)| root.open()) else { return Ok(()) };
         let detail = format!(
             "wave '{wave}' cannot go live in {}, because that cycle is already closed for these customers: {}; set \
@@ -278,12 +280,28 @@ impl State {
         Err(Refusal::new(Reason::EffectiveTooEarly, detail))
     }
 
+    /// Whether a customer has closed a cycle from `from` on that is not known to be live. Only its page tells that of an
+    /// archived cycle, unless the cycle is recent and nobody of its slot has closed it in shadow.
+    fn may_have_closed_in_shadow(&self, root: &Customer, from: CycleId) -> bool {
+        let has_one_close = supports(self.machine, Feature::OneClose);
+        let slot = self.slots[usize::from(slot_of(root.name().as_str()).0)].as_ref();
+        let is_live = |cycle: CycleId| {
+            if cycle >= root.oldest_in_memory() {
+                return (has_one_close || !root.is_unlisted()) && root.cycles().is_shadow(cycle) == Some(false);
+            }
+            let is_counted = has_one_close && !root.was_plain(cycle) && cycle.next().next() >= root.open();
+            is_counted && slot.is_some_and(|live| !live.data.has_shadow_close(cycle))
+        };
+        let cycles = std::iter::successors(Some(root.first().max(from)), |cycle| Some(cycle.next()));
+        !cycles.take_while(|cycle| *cycle < root.open()).all(is_live)
+    }
+
     /// The hierarchies that a version would be for.
     fn customers<'s>(
         &'s self,
         name: &'s CatalogueName,
         version: &'s CatalogueVersion,
-    ) -> impl Iterator<Item = &'s Root> {
+    ) -> impl Iterator<Item = &'s Customer> {
         let of_slot = move |data: &'s SlotData| {
             let number = data.catalogues.iter().position(|known| known == name);
             data.roots.iter().filter(move |root| number == Some(root.catalogue().into()) && version.is_for(root.name()))
@@ -297,15 +315,12 @@ impl State {
         let mut roots: Vec<&str> = Vec::new();
         for root in self.customers(name, version).filter(|root| !root.is_after_end(version.effective.max(root.open())))
         {
-            let needed = match root {
-                Root::Plain(plain) if plain.documents().is_none() => plain.profile.stages,
-                Root::Packed(packed) if packed.summary.stages & !offered == 0 => 0,
-                _ => {
-                    let contracts = &root.peek().contracts;
-                    let governs = contracts.iter().rposition(|own| own.effective <= version.effective);
-                    contracts.iter().skip(governs.unwrap_or_default()).fold(0, |bits, own| bits | own.stages)
-                }
-            };
+            if root.stages() & !offered == 0 {
+                continue;
+            }
+            let contracts = &root.row().contracts;
+            let governs = contracts.iter().rposition(|contract| contract.effective <= version.effective);
+            let needed = contracts[governs.unwrap_or_default()..].iter().fold(0, |bits, later| bits | later.stages);
             if needed & !offered != 0 {
                 lost |= needed & !offered;
                 roots.push(root.name().as_str());
@@ -329,7 +344,7 @@ impl State {
     /// Lets the bills of some hierarchies that could not be made be tried again: what they are made of changed.
     pub(in crate::machine) fn retry_unbillable(&mut self, is_wanted: impl Fn(&RootRow) -> bool) {
         for live in self.slots.iter_mut().flatten() {
-            let rows = live.data.roots.unpacked();
+            let rows = live.data.roots.exceptional();
             let failed = rows.filter(|(_, row)| !row.cycles.unbillable.is_empty() && is_wanted(row));
             let failed: Vec<u32> = failed.map(|(number, _)| number).collect();
             if !failed.is_empty() {
@@ -337,7 +352,6 @@ impl State {
             }
             for number in failed {
                 Arc::make_mut(&mut live.row_mut(number).cycles).retry_unbillable();
-                live.due.changed(number);
             }
         }
     }
@@ -364,12 +378,12 @@ impl State {
 }
 
 /// The first cycle whose prices can still change for a customer.
-pub(in crate::machine) fn first_changeable(root: &Root) -> CycleId {
+pub(in crate::machine) fn first_changeable(root: &Customer) -> CycleId {
     root.open().min(root.last().unwrap_or(CycleId::LAST))
 }
 
 /// `closed` are the customers that have closed a cycle that ends after `day`.
-fn check_day_open(name: &CatalogueName, day: Timestamp, closed: &[&Root]) -> Result<(), Refusal> {
+fn check_day_open(name: &CatalogueName, day: Timestamp, closed: &[&Customer]) -> Result<(), Refusal> {
     let Some(earliest) = closed.iter().map(|root| root.calendar().start(first_changeable(root))).max() else {
         return Ok(());
     };
@@ -382,14 +396,6 @@ fn check_day_open(name: &CatalogueName, day: Timestamp, closed: &[&Root]) -> Res
         earliest.date()
     );
     Err(Refusal::new(Reason::EffectiveTooEarly, detail))
-}
-
-/// Whether a customer has closed a cycle from `from` on that is not known to be live. Only the stored pages tell that
-/// of a plain customer.
-fn may_have_closed_in_shadow(root: &Root, from: CycleId) -> bool {
-    let cycles = std::iter::successors(Some(root.first().max(from)), |own| Some(own.next()));
-    let is_live = |cycle| root.plain().is_none() && root.peek().cycles.is_shadow(cycle) == Some(false);
-    cycles.take_while(|own| *own < root.open()).any(|own| !is_live(own))
 }
 
 /// Names that are told at once.

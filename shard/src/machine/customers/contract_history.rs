@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::contract_version::ContractVersion;
-use super::root_row::RootRow;
 use crate::base::time::CycleId;
 use crate::billing::invoicing::history::RECORD_BYTES_MAX;
+use crate::machine::record::root_row::RootRow;
 
 /// The encoded size of a version without its document, rounded up.
 const VERSION_BYTES: usize = 80;

@@ -1,20 +1,30 @@
-//! One version of a customer's contract: a file as it was applied, or a base with the holdings that calls have left.
+//! One version of a customer's contract: a file as it was applied, a filled-in standard contract, or a base with the
+//! holdings that calls have left.
 
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use serde::Deserialize;
 
 use crate::base::hash::Hash;
+use crate::base::id::AccountId;
 use crate::base::party::BillToDocument;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::Rules;
-use crate::base::time::CycleId;
+use crate::base::time::{CycleId, Timestamp};
 use crate::base::work_counts::CONTRACT_PARSES;
 use crate::contract::agreement::Agreements;
 use crate::contract::document::{ContractDocument, SubscriptionDocument};
-use crate::contract::holdings::split::SplitContract;
+use crate::contract::holdings::base::BaseContract;
+use crate::contract::holdings::entries::Holdings;
+use crate::contract::holdings::mentions::Mentions;
+use crate::contract::holdings::split::{SplitContract, split_hash};
+use crate::contract::standard::StartDates;
 use crate::contract::terms::Contract;
+use crate::machine::record::template::Template;
+
+/// The version number of a customer's standard contract.
+pub(in crate::machine) const STANDARD_VERSION: u32 = 1;
 
 /// One version of a hierarchy's contract.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,18 +49,67 @@ pub struct ContractVersion {
 pub(in crate::machine) enum Content {
     /// Canonical JSON.
     Whole(Arc<[u8]>),
+    /// A customer's first version. Its record stores only the template.
+    Standard(Arc<StandardContent>),
     /// The result of a call, from machine version 4 on.
     Split(Arc<SplitContent>),
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
+pub(in crate::machine) struct StandardContent {
+    template: Arc<Template>,
+    customer: AccountId,
+    /// The first cycle, and the local time of the start.
+    start: (CycleId, Timestamp),
+    json: Vec<u8>,
+    contract: OnceLock<Option<SplitContract>>,
+}
+
+#[derive(Debug)]
 pub(in crate::machine) struct SplitContent {
-    pub contract: SplitContract,
+    pub base: Arc<BaseContract>,
     /// The encoded holdings.
     pub holdings: Box<[u8]>,
     /// The ids of the base clauses that differ from the customer's first contract, if both have the same name.
     pub overrides: Option<Vec<String>>,
+    /// Most versions of a row are only kept for their bills, so the holdings are decoded on demand.
+    contract: OnceLock<Result<SplitContract, String>>,
 }
+
+impl SplitContent {
+    pub fn new(contract: SplitContract, overrides: Option<Vec<String>>) -> SplitContent {
+        let (base, holdings) = (contract.base.clone(), contract.holdings.encode().into());
+        SplitContent { base, holdings, overrides, contract: Ok(contract).into() }
+    }
+
+    pub fn encoded(base: Arc<BaseContract>, holdings: &[u8], overrides: Option<Vec<String>>) -> SplitContent {
+        SplitContent { base, holdings: holdings.into(), overrides, contract: OnceLock::new() }
+    }
+
+    pub fn hash(&self) -> Hash {
+        split_hash(&self.base.hash, &self.holdings)
+    }
+
+    fn decoded(&self) -> &Result<SplitContract, String> {
+        let decode = || Ok(SplitContract { base: self.base.clone(), holdings: Holdings::decode(&self.holdings)? });
+        self.contract.get_or_init(decode)
+    }
+}
+
+impl PartialEq for StandardContent {
+    fn eq(&self, other: &StandardContent) -> bool {
+        (&self.template, &self.json) == (&other.template, &other.json)
+    }
+}
+
+impl PartialEq for SplitContent {
+    fn eq(&self, other: &SplitContent) -> bool {
+        (&self.base, &self.holdings, &self.overrides) == (&other.base, &other.holdings, &other.overrides)
+    }
+}
+
+impl Eq for StandardContent {}
+impl Eq for SplitContent {}
 
 /// The kinds of bill that a contract causes outside a close. They are stored, so that no check has to read it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -71,6 +130,14 @@ impl AutomaticBills {
             top_ups: contract.has_auto_top_ups(),
         }
     }
+
+    pub(in crate::machine) fn to_wire(self) -> u32 {
+        u32::from(self.purchases) | u32::from(self.shortfalls) << 1 | u32::from(self.top_ups) << 2
+    }
+
+    pub(in crate::machine) fn from_wire(bits: u32) -> AutomaticBills {
+        AutomaticBills { purchases: bits & 1 != 0, shortfalls: bits & 2 != 0, top_ups: bits & 4 != 0 }
+    }
 }
 
 impl ContractVersion {
@@ -87,6 +154,29 @@ impl ContractVersion {
     ) -> ContractVersion {
         let content = Content::Split(Arc::new(split));
         ContractVersion { is_amendment: true, ..ContractVersion::of(effective, (content, contract.hash), contract) }
+    }
+
+    /// A template, filled in for a customer's first cycle and start.
+    pub(in crate::machine) fn standard(
+        template: &Arc<Template>,
+        customer: &AccountId,
+        start @ (first, since): (CycleId, Timestamp),
+    ) -> ContractVersion {
+        let mut json = Vec::with_capacity(template.contract.text().len() + 64);
+        template.contract.fill(customer, &StartDates::new(first, since), &mut json);
+        let (hash, customer, contract) = (blake3::hash(&json).into(), customer.clone(), OnceLock::new());
+        let content = StandardContent { template: template.clone(), customer, start, json, contract };
+        ContractVersion {
+            version: STANDARD_VERSION,
+            hash,
+            effective: first,
+            until: template.contract.until,
+            content: Content::Standard(Arc::new(content)),
+            stages: template.stages,
+            automatic: template.automatic,
+            is_amendment: false,
+            amends_until: None,
+        }
     }
 
     fn of(effective: CycleId, (content, hash): (Content, Hash), contract: &Contract) -> ContractVersion {
@@ -115,8 +205,8 @@ impl ContractVersion {
     /// A stored contract was checked against its catalogue when it came in, so it is only read here. A later catalogue
     /// version may have dropped what a clause names, and then the clause simply finds nothing.
     pub fn compile(&self) -> Result<Contract, Refusal> {
-        if let Some(split) = self.split() {
-            return split.contract.terms(self.hash, None);
+        if let Some((contract, _)) = self.split() {
+            return contract.terms(self.hash, None);
         }
         let document = self.document()?;
         let contract = match self.is_amendment {
@@ -130,55 +220,92 @@ impl ContractVersion {
 
     /// The whole contract.
     pub fn document(&self) -> Result<ContractDocument, Refusal> {
-        match &self.content {
-            Content::Whole(json) => ContractDocument::from_json(json).map_err(|why| self.unreadable(why.to_string())),
-            Content::Split(split) => Ok(split.contract.view()),
+        match self.split() {
+            Some((contract, _)) => Ok(contract.view()),
+            None => ContractDocument::from_json(self.base_json()).map_err(|why| self.unreadable(why.to_string())),
         }
     }
 
     /// The canonical JSON of the whole contract.
     pub fn json(&self) -> Cow<'_, [u8]> {
+        let joined = || self.split().map(|(contract, _)| contract.view().canonical()).unwrap_or_default();
+        self.whole().map_or_else(|| Cow::Owned(joined()), Cow::Borrowed)
+    }
+
+    /// Its JSON, if its hash is that of the JSON.
+    pub(in crate::machine) fn whole(&self) -> Option<&[u8]> {
+        self.split_content().is_none().then(|| self.base_json())
+    }
+
+    pub(in crate::machine) fn template(&self) -> Option<&Arc<Template>> {
+        if let Content::Standard(standard) = &self.content { Some(&standard.template) } else { None }
+    }
+
+    pub(in crate::machine) fn split_content(&self) -> Option<&SplitContent> {
+        if let Content::Split(split) = &self.content { Some(split) } else { None }
+    }
+
+    /// Its base and holdings with their [`SplitContent::overrides`], unless those would have to be parsed.
+    pub(in crate::machine) fn split(&self) -> Option<(&SplitContract, Option<&[String]>)> {
         match &self.content {
-            Content::Whole(json) => Cow::Borrowed(json),
-            Content::Split(split) => Cow::Owned(split.contract.view().canonical()),
+            Content::Whole(_) => None,
+            Content::Standard(standard) => {
+                let split = || standard.template.contract.split(&standard.customer, standard.start);
+                let contract = standard.contract.get_or_init(split).as_ref()?;
+                Some((contract, contract.base.document.name.as_ref().map(|_| &[][..])))
+            }
+            Content::Split(split) => {
+                let contract = split.decoded().as_ref().expect("holdings are checked when they are read");
+                Some((contract, split.overrides.as_deref()))
+            }
         }
     }
 
-    /// Its JSON, if it is stored as a whole.
-    pub(in crate::machine) fn whole(&self) -> Option<&[u8]> {
-        if let Content::Whole(json) = &self.content { Some(json) } else { None }
+    /// The base of [`ContractVersion::split`].
+    pub(in crate::machine) fn base(&self) -> Option<Arc<BaseContract>> {
+        match &self.content {
+            Content::Whole(_) => None,
+            Content::Standard(standard) => standard.template.contract.base(standard.start.0),
+            Content::Split(split) => Some(split.base.clone()),
+        }
     }
 
-    pub(in crate::machine) fn split(&self) -> Option<&SplitContent> {
-        if let Content::Split(split) = &self.content { Some(split) } else { None }
+    /// Must be called for a version that comes from a snapshot or a page.
+    pub(in crate::machine) fn check_holdings(&self) -> Result<(), String> {
+        self.split_content().and_then(|split| split.decoded().as_ref().err()).map_or(Ok(()), |why| Err(why.clone()))
     }
 
     /// The stored JSON, which has every clause but the granted ones.
     pub(in crate::machine) fn base_json(&self) -> &[u8] {
         match &self.content {
             Content::Whole(json) => json,
-            Content::Split(split) => &split.contract.base.json,
+            Content::Standard(standard) => &standard.json,
+            Content::Split(split) => &split.base.json,
         }
     }
 
     /// Its stored size.
     pub(in crate::machine) fn bytes(&self) -> usize {
-        let overrides = self.split().into_iter().flat_map(|split| split.overrides.iter().flatten());
+        let overrides = self.split_content().into_iter().flat_map(|split| split.overrides.iter().flatten());
         let ids: usize = overrides.map(|id| id.len() + 3).sum();
-        self.base_json().len() + self.split().map_or(0, |split| split.holdings.len()) + ids
+        self.base_json().len() + self.split_content().map_or(0, |split| split.holdings.len()) + ids
     }
 
     pub(in crate::machine) fn bill_to(&self) -> Vec<BillToDocument> {
         match &self.content {
-            Content::Whole(json) => BillToDocument::in_contract(json),
-            Content::Split(split) => split.contract.base.document.bill_to.clone(),
+            Content::Split(split) => split.base.document.bill_to.clone(),
+            Content::Standard(standard) if !standard.template.contract.names_payer => {
+                standard.template.contract.document.bill_to.clone()
+            }
+            _ => BillToDocument::in_contract(self.base_json()),
         }
     }
 
     pub(in crate::machine) fn agreements(&self) -> Agreements {
-        match &self.content {
-            Content::Whole(json) => Agreements::in_contract(json),
-            Content::Split(split) => Agreements::of(&split.contract.holdings.agreements),
+        match (self.template(), self.split_content().and_then(|_| self.split())) {
+            (Some(template), _) => template.contract.agreements.clone(),
+            (None, Some((contract, _))) => Agreements::of(&contract.holdings.agreements),
+            (None, None) => Agreements::in_contract(self.base_json()),
         }
     }
 
@@ -188,47 +315,39 @@ impl ContractVersion {
             #[serde(default)]
             subscriptions: Vec<SubscriptionDocument>,
         }
+        if let Some((contract, _)) = self.split() {
+            return Cow::Borrowed(&contract.holdings.subscriptions);
+        }
+        CONTRACT_PARSES.add();
+        Cow::Owned(serde_json::from_slice::<Outline>(self.base_json()).unwrap_or_default().subscriptions)
+    }
+
+    /// It reads no holdings, so those may have plans and terms.
+    pub(in crate::machine) fn mentions(&self) -> Mentions {
         match &self.content {
-            Content::Whole(json) => {
-                CONTRACT_PARSES.add();
-                Cow::Owned(serde_json::from_slice::<Outline>(json).unwrap_or_default().subscriptions)
-            }
-            Content::Split(split) => Cow::Borrowed(&split.contract.holdings.subscriptions),
+            Content::Whole(json) => Mentions::in_json(json),
+            Content::Standard(standard) => standard.template.mentions,
+            Content::Split(split) => Mentions { plans: true, terms: true, ..split.base.mentions },
         }
     }
 
-    /// Whether it may have a plan subscription. Like the following tests, it parses nothing, so that scans can use it.
+    /// Whether it may have a plan subscription. It parses nothing.
     pub(in crate::machine) fn may_have_plans(&self) -> bool {
-        match self.split() {
-            Some(split) => split.contract.holdings.subscriptions.iter().any(|subscription| subscription.plan.is_some()),
-            None => self.mentions(r#""plan":""#),
+        match self.split_content() {
+            Some(_) => self.subscriptions().iter().any(|subscription| subscription.plan.is_some()),
+            None => self.mentions().plans,
         }
-    }
-
-    pub(in crate::machine) fn may_have_commitment(&self) -> bool {
-        str::from_utf8(self.base_json()).is_ok_and(names_commitment)
-    }
-
-    pub(in crate::machine) fn may_have_bill_to(&self) -> bool {
-        self.mentions("\"bill_to\"")
     }
 
     /// Whether it may have anything that a shared contract can conflict with.
     pub(in crate::machine) fn has_terms(&self) -> bool {
-        ["\"mechanism\"", "\"stages\"", "\"caps\""].iter().any(|key| self.mentions(key))
-            || self.split().is_some_and(|split| !split.contract.holdings.clauses.is_empty())
-    }
-
-    fn mentions(&self, text: &str) -> bool {
-        str::from_utf8(self.base_json()).is_ok_and(|json| json.contains(text))
+        match self.split_content().and_then(|_| self.split()) {
+            Some((contract, _)) => contract.base.mentions.terms || !contract.holdings.clauses.is_empty(),
+            None => self.mentions().terms,
+        }
     }
 
     fn unreadable(&self, why: String) -> Refusal {
         Refusal::new(Reason::InvalidDocument, format!("contract version {} cannot be read: {why}", self.version))
     }
-}
-
-/// Whether a canonical contract may have an annual commitment. Scans of all customers cannot afford to parse it.
-pub(in crate::machine) fn names_commitment(json: &str) -> bool {
-    json.contains(r#""mechanism":"commitment""#)
 }

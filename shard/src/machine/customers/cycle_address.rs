@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use super::contract_version::ContractVersion;
-use super::root_row::RootRow;
 use crate::base::id::AccountId;
 use crate::base::location::Location;
 use crate::base::party::BillToDocument;
@@ -13,6 +12,7 @@ use crate::base::rules::Rules;
 use crate::base::time::CycleId;
 use crate::billing::invoicing::cycle::Inputs;
 use crate::contract::shared::tax_selection::ContractAddress;
+use crate::machine::record::root_row::RootRow;
 
 /// The facts about a customer that select the tax rates of a cycle, beside its contract.
 #[derive(Clone, Debug, PartialEq, Eq)]

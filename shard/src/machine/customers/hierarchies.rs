@@ -7,7 +7,6 @@ use super::amendment::{NO_CONTRACT, check_newer_fields, check_plans, needs_upgra
 use super::catalogues::check_not_pending;
 use super::retroactive::CONFIRM_OR_VOID;
 use super::reused_ids::check_prepayment_ids;
-use super::roots::Root;
 use super::unbilled_terms::check_unbilled_terms;
 use super::versions::{check_balances, check_successor};
 use crate::account::directory::ALWAYS;
@@ -26,6 +25,8 @@ use crate::contract::document::ContractDocument;
 use crate::contract::terms::Contract;
 use crate::machine::command::{DOCUMENT_BYTES_MAX, Done};
 use crate::machine::moves::transfer_table::{Transfer, TransferState};
+use crate::machine::record::customer::Customer;
+use crate::machine::record::root_row::starts_in_shadow;
 use crate::machine::state::{
     CONTRACT_BYTES_MAX, CONTRACT_VERSIONS_MAX, ContractVersion, JOBS_MAX, LiveSlot, RootRow, State, governing, newest,
 };
@@ -61,15 +62,14 @@ impl State {
         }
 
         // A repeated document changes nothing; a new one waits for the billing run.
-        let known = live.and_then(|live| live.data.roots[live.data.roots.number_of(&document.root)?].plain());
+        let is_unlisted = live.is_some_and(|live| live.data.unlisted(&document.root).is_some());
         let current = live.and_then(|live| live.data.roots[live.data.roots.number_of(&document.root)?].wave());
         self.check_wave(&document, current)?;
-        let is_plain = known.is_some_and(|plain| plain.own_hierarchy().is_none());
         let machine = self.machine;
         let (live, number) = self.root_mut(&document.root)?;
         let row = live.data.roots.row(number);
         let digest = *blake3::hash(bytes).as_bytes();
-        let says_nothing_new = is_plain && Hierarchy::create(&document) == *row.hierarchy;
+        let says_nothing_new = is_unlisted && row.hierarchy.is_bare() && Hierarchy::create(&document) == *row.hierarchy;
         if row.document == digest || says_nothing_new || is_done(&row.jobs, job) {
             return Ok(Done::Unchanged);
         }
@@ -179,7 +179,7 @@ impl State {
         let mut jobs = Arc::default();
         remember(&mut jobs, job);
         let catalogue = catalogue_number(live, &document.catalogue);
-        live.data.roots.push(Root::Exception(Arc::new(RootRow {
+        let row = RootRow {
             hierarchy: hierarchy.clone(),
             document: *blake3::hash(bytes).as_bytes(),
             catalogue,
@@ -195,13 +195,13 @@ impl State {
             halted: None,
             plain_until: document.cycles.first,
             is_imported: false,
+            start_day: 1,
             residence: Default::default(),
             location: Default::default(),
             earlier_addresses: Vec::new(),
             past_grants: Default::default(),
-        })));
-        live.opens.push(live.data.roots[number].open_ordinal());
-        live.due.changed(number);
+        };
+        live.push_customer(Customer::new(row, false));
         add_members(live, number, &hierarchy);
         Ok(Done::Changed)
     }
@@ -221,10 +221,10 @@ impl State {
             }
         }
         let live = self.slot_mut(slot_of(account.as_str()), generation)?;
-        if account == root && periods == [ALWAYS] && live.data.is_plain(account) {
+        if account == root && periods == [ALWAYS] && live.data.unlisted(account).is_some() {
             return Ok(Done::Unchanged);
         }
-        check_not_plain(live, account)?;
+        live.list_account(account, root)?;
         let changed = live.data.directory.put(account, root, periods)?;
         Ok(if changed { Done::Changed } else { Done::Unchanged })
     }
@@ -276,7 +276,10 @@ impl State {
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }
         // Converted and migrated customers rebuild their history in shadow, with the contracts as these were stored.
-        let is_rebuilt = row.cycles.cut.last().is_some_and(|cut| cut.inputs.is_shadow);
+        let closed = Some(row.cycles.open.previous()).filter(|_| row.cycles.open > row.cycles.first);
+        let is_rebuilt = closed.is_some_and(|cycle| {
+            row.cycles.is_shadow(cycle).unwrap_or_else(|| starts_in_shadow(&row.hierarchy, cycle, || catalogue))
+        });
         if checks_clauses
             && !is_rebuilt
             && let Some((cycle, clause)) = row.backdated_clauses(&document).first()
@@ -395,15 +398,19 @@ pub(super) fn check_root_room(live: &LiveSlot) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// The account of a plain customer is its own for all time, although the directory has no entry of it.
-pub(in crate::machine) fn check_not_plain(live: &LiveSlot, account: &AccountId) -> Result<(), Refusal> {
-    if live.data.is_plain(account) {
-        let detail = format!(
-            "account '{account}' already exists as a separate customer; choose a different name for the new account"
-        );
-        return Err(Refusal::new(Reason::VersionConflict, detail));
+impl LiveSlot {
+    /// Prepares a change of the times that `root` has an account. An unlisted customer's name is its own for all time.
+    pub(in crate::machine) fn list_account(&mut self, account: &AccountId, root: &AccountId) -> Result<(), Refusal> {
+        let Some(number) = self.data.unlisted(account) else { return Ok(()) };
+        if account != root || self.data.roots.is_in_cohort(number) {
+            let detail = format!(
+                "account '{account}' already exists as a separate customer; choose a different name for the new account"
+            );
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+        self.data.list(number);
+        Ok(())
     }
-    Ok(())
 }
 
 /// Makes every account of a root a member of the slot.
@@ -568,7 +575,7 @@ pub(in crate::machine) fn free_from(
     if member.is_none() && held.is_none() {
         return None;
     }
-    let cycles = &data.roots.row(root).cycles;
+    let cycles = data.roots[root].cycles();
     let mut latest = held.map(|time| cycles.calendar.cycle_at(time));
     for number in member.into_iter().flat_map(|member| data.series.series_of(member)) {
         // What is archived was counted before the open cycle.

@@ -11,16 +11,11 @@ pub mod enrolment;
 #[doc(hidden)]
 pub mod etags;
 pub mod hierarchies;
-pub(super) mod packed_root;
-pub(super) mod packing;
 pub(super) mod profile_table;
 pub mod profiles;
 mod recipients;
 mod retroactive;
 pub(super) mod reused_ids;
-mod root_forms;
-pub(super) mod root_row;
-pub mod roots;
 mod shared_terms;
 mod sign_up_start;
 mod tax_address;

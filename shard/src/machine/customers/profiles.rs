@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 pub use super::profile_table::{ProfileHistory, ProfileVersion};
-use super::roots::Root;
 use super::tax_address::is_same_place;
 use crate::base::id::{AccountId, Slot};
 use crate::base::location::TaxAddress;
@@ -80,7 +79,7 @@ impl State {
         live.thaw();
 
         let root = &live.data.roots[number];
-        let (mut bills, cycle) = (bill_count(root), root.calendar().cycle_at(self.stamp));
+        let (mut bills, cycle) = (root.bill_count(), root.calendar().cycle_at(self.stamp));
         let before =
             TaxAddress { residence: history.current.residence(rules), location: &history.current.location(), rules };
         let has_moved = rules.fixes_tax_addresses && !is_same_place(before, residence, &location);
@@ -88,7 +87,7 @@ impl State {
             && was_decided
             && before.residence.country().is_some()
             && history.moved_in < cycle.ordinal()
-            && root.peek().cycles.open < cycle
+            && root.open() < cycle
         {
             live.keep_tax_address(number, cycle);
             // The bill of an ended cycle shows the address that it is taxed for.
@@ -108,7 +107,7 @@ impl State {
         if history.current.is_empty() {
             return false;
         }
-        history.set(CustomerProfile::default(), bill_count(&live.data.roots[number]));
+        history.set(CustomerProfile::default(), live.data.roots[number].bill_count());
         live.thaw();
         live.data.customer_profiles.put(number, &history);
         true
@@ -137,8 +136,8 @@ impl State {
         // A void still needs a location, so the one that the last bill shows stays.
         let live = self.slots[usize::from(slot.0)].as_mut().expect("the customer exists");
         let root = &live.data.roots[number];
-        let billed = live.data.customer_profiles.get(number).of_bill(bill_count(root)).unwrap_or_default().location();
-        let residence = Some(root.peek()).filter(|row| is_changed && row.location != billed).map(|row| row.residence);
+        let billed = live.data.customer_profiles.get(number).of_bill(root.bill_count()).unwrap_or_default().location();
+        let residence = Some(root.row()).filter(|row| is_changed && row.location != billed).map(|row| row.residence);
         if let Some(residence) = residence {
             live.set_tax_address(number, (residence, billed), Rules::of(self.machine));
         }
@@ -174,22 +173,11 @@ impl State {
     }
 }
 
-/// The number of bills whose payer is the customer's root account.
-fn bill_count(root: &Root) -> u64 {
-    match root.plain() {
-        Some(plain) => plain.bills.into(),
-        None => root.cycles().chains.get(root.name()).map_or(0, |chain| chain.count),
-    }
-}
-
 impl SlotData {
     fn listed_profile(&self, number: u32) -> CustomerProfile {
         let (mut profile, root) = (self.customer_profiles.get(number).current, &self.roots[number]);
-        let contract = match root {
-            _ if !profile.name.is_empty() || root.summary().is_some_and(|summary| !summary.has_bill_to) => None,
-            Root::Plain(plain) => plain.documents().and_then(|documents| documents.contracts.last().cloned()),
-            _ => root.peek().contracts.last().cloned(),
-        };
+        let may_have_name = profile.name.is_empty() && root.may_have_bill_to();
+        let contract = may_have_name.then(|| root.row().contracts.last().cloned()).flatten();
         if let Some(contract) = contract {
             let entries = contract.bill_to();
             let entry = BillToDocument::of(&entries, root.name());

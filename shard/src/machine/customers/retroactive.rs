@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use super::amendment::{CatalogueOf, document_of};
 use super::contract_version::ContractVersion;
-use super::root_row::RootRow;
 use super::versions::check_successor;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::Rules;
 use crate::base::time::{CycleId, CycleOrDay, Timestamp};
 use crate::billing::invoicing::cycle::Inputs;
 use crate::contract::document::{ClauseDocument, ContractDocument, SubscriptionDocument};
+use crate::machine::record::root_row::RootRow;
 
 /// Closed cycles of one amendment. Each is checked while the shard waits, and rated again for the preview.
 const AMENDED_CYCLES_MAX: u32 = 36;

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::contract_version::ContractVersion;
 use super::cycle_address::CycleAddress;
-use super::root_row::{CompiledCatalogue, RootRow, governing, starts_in_shadow};
 use crate::base::id::CatalogueName;
 use crate::base::problem::Problem;
 use crate::base::refusal::Refusal;
@@ -21,6 +20,7 @@ use crate::contract::shared::merge::{TermsSource, overrides};
 use crate::contract::shared::tax_selection::ContractAddress;
 use crate::contract::terms::Contract;
 use crate::machine::command::CatalogueVersion;
+use crate::machine::record::root_row::{CompiledCatalogue, RootRow, governing, starts_in_shadow};
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::shared_terms::{SharedTerms, tax_rates_at};
 
@@ -111,8 +111,8 @@ impl RootRow {
         &self,
         version: &ContractVersion,
     ) -> Result<(SplitContract, Option<Vec<String>>), Refusal> {
-        if let Some(split) = version.split() {
-            return Ok((split.contract.clone(), split.overrides.clone()));
+        if let Some((contract, overrides)) = version.split() {
+            return Ok((contract.clone(), overrides.map(<[String]>::to_vec)));
         }
         let contract = SplitContract::of(version.document()?);
         let base = &contract.base.document;
@@ -157,9 +157,9 @@ impl RootRow {
             return Ok(None);
         }
         if let Some((hash, split)) = own.and_then(|version| Some((version.hash, version.split()?))) {
-            let basis = &self.split_basis((&split.contract, split.overrides.as_deref()), address);
+            let basis = &self.split_basis(split, address);
             let shared = SharedInputs { first: self.hierarchy.first, cycle, catalogue, basis, rules: address.rules };
-            return split.contract.terms(hash, Some(shared)).map(Some);
+            return split.0.terms(hash, Some(shared)).map(Some);
         }
         self.with_source(cycle, (own, address), &catalogue.shared, |source| {
             source.compile_with(own.filter(|version| version.is_amendment).map(|version| version.hash))

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use super::amendment::document_of;
-use super::contract_version::{Content, ContractVersion};
-use super::root_row::RootRow;
+use super::contract_version::{Content, ContractVersion, SplitContent};
 use crate::base::calendar::Calendar;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::contract::document::{ContractDocument, SubscriptionDocument};
 use crate::machine::command::{Enrolment, SignUpDates};
+use crate::machine::record::root_row::RootRow;
 
 /// The id of the subscription to a sign-up's plan.
 #[doc(hidden)]
@@ -52,25 +52,31 @@ impl Start {
         })
     }
 
-    /// Whether the compact row can hold it.
+    /// As [`RootRow::start_day`].
+    pub fn day(&self, first: CycleId) -> u8 {
+        ((self.since.0 - first.start().0) / DAY + 1) as u8
+    }
+
+    /// Whether it has calendar months in UTC, and no trial of its own.
     pub fn is_plain(&self) -> bool {
         self.calendar.is_default() && self.trial_until.is_none()
     }
 
-    /// Gives a new customer its calendar and its dates.
+    /// Gives a new customer its calendar and its trial.
     pub fn write_to(&self, row: &mut RootRow) {
         Arc::make_mut(&mut row.hierarchy).calendar = self.calendar.clone();
         Arc::make_mut(&mut row.cycles).calendar = self.calendar.clone();
-        if let Some(version) = Arc::make_mut(&mut row.contracts).first_mut() {
-            let json = self.dated(version, self.since).canonical();
-            (version.hash, version.content) = (blake3::hash(&json).into(), Content::Whole(json.into()));
-        }
+        let Some(standard) = row.contracts.first().filter(|_| self.trial_until.is_some()) else { return };
+        let (mut contract, overrides) = row.split_version(standard).expect("the whole enrolment has read it");
+        main_of(&mut contract.holdings.subscriptions).into_iter().for_each(|main| main.trial_until = self.trial_until);
+        let (split, version) = (SplitContent::new(contract, overrides), &mut Arc::make_mut(&mut row.contracts)[0]);
+        (version.hash, version.content) = (split.hash(), Content::Split(Arc::new(split)));
     }
 
     fn dated(&self, standard: &ContractVersion, since: Timestamp) -> ContractDocument {
         let mut document = document_of(standard).expect("the standard contract was read for the whole enrolment");
         document.subscriptions.iter_mut().for_each(|subscription| subscription.from = since);
-        main_of(&mut document).into_iter().for_each(|main| main.trial_until = self.trial_until);
+        main_of(&mut document.subscriptions).into_iter().for_each(|main| main.trial_until = self.trial_until);
         document
     }
 
@@ -91,12 +97,13 @@ impl Start {
         let Some(standard) = standard else {
             // Later calls have created the contract. A sign-up's own subscription would name its account.
             let empty = ContractDocument::empty(&first.root, first.effective, known.hierarchy.first);
-            return main_of(&mut first).is_none_or(|main| main.account.is_none())
+            return main_of(&mut first.subscriptions).is_none_or(|main| main.account.is_none())
                 && first.without_amendments() == empty;
         };
         let since = first.subscriptions.first().filter(|_| self.is_implied).map(|subscription| subscription.from);
         let mut wanted = self.dated(standard, since.unwrap_or(self.since));
-        if let (Some(wanted), Some(main), false) = (main_of(&mut wanted), main_of(&mut first), self.dates.names_at_once)
+        if let (Some(wanted), Some(main), false) =
+            (main_of(&mut wanted.subscriptions), main_of(&mut first.subscriptions), self.dates.names_at_once)
         {
             wanted.at_once = main.at_once;
         }
@@ -104,8 +111,8 @@ impl Start {
     }
 }
 
-fn main_of(document: &mut ContractDocument) -> Option<&mut SubscriptionDocument> {
-    document.subscriptions.iter_mut().find(|main| main.id == MAIN_SUBSCRIPTION && main.plan.is_some())
+fn main_of(subscriptions: &mut [SubscriptionDocument]) -> Option<&mut SubscriptionDocument> {
+    subscriptions.iter_mut().find(|main| main.id == MAIN_SUBSCRIPTION && main.plan.is_some())
 }
 
 fn invalid(detail: String) -> Refusal {

@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use super::root_row::{EarlierAddress, RootRow};
-use super::roots::Root;
 use crate::base::id::{AccountId, CatalogueName};
 use crate::base::location::{Location, TaxAddress};
 use crate::base::party::BillToDocument;
@@ -15,6 +13,8 @@ use crate::base::time::CycleId;
 use crate::contract::document::ContractDocument;
 use crate::contract::shared::address_gaps::AddressGaps;
 use crate::contract::shared::tax_selection::{ContractAddress, TaxSelector};
+use crate::machine::record::customer::Customer;
+use crate::machine::record::root_row::{EarlierAddress, RootRow};
 use crate::machine::state::{LiveSlot, State};
 
 /// Tests profiles against the tax rates of one catalogue and contract.
@@ -36,7 +36,7 @@ impl AddressCheck {
 
 impl State {
     /// `None` if the customer's tax does not depend on its address now.
-    pub(super) fn address_check(&self, (root, catalogue): (&Root, &CatalogueName)) -> Option<AddressCheck> {
+    pub(super) fn address_check(&self, (root, catalogue): (&Customer, &CatalogueName)) -> Option<AddressCheck> {
         let (rules, cycle) = (Rules::of(self.machine), root.calendar().cycle_at(self.stamp).max(root.open()));
         let catalogue = self.catalogue_of(catalogue, root.name(), cycle)?;
         let rates = TaxSelector::at(&catalogue.shared, cycle).ok()?;
@@ -77,20 +77,11 @@ impl LiveSlot {
         (residence, location): (Residence, Location),
         rules: Rules,
     ) {
-        match self.data.roots[number].plain() {
-            Some(plain) if plain.residence == residence && *plain.location() == location => (),
-            Some(plain) if plain.cut.is_none() => self.data.roots.change_plain(number, |plain| {
-                plain.residence = residence;
-                plain.set_location(location);
-            }),
-            // A full row keeps the earlier address with the cut cycle.
-            _ => {
-                let row = self.row_mut(number);
-                (row.residence, row.location) = (residence, location);
-                if !row.cycles.unbillable.is_empty() && rules.holds_undecided_taxes {
-                    Arc::make_mut(&mut row.cycles).retry_unbillable();
-                }
-            }
+        let stays_in_cohort = self.data.roots.keeps_cohort_when_moving(number, (residence, &location));
+        let row = if stays_in_cohort { self.data.roots.row_mut(number) } else { self.row_mut(number) };
+        (row.residence, row.location) = (residence, location);
+        if !row.cycles.unbillable.is_empty() && rules.holds_undecided_taxes {
+            Arc::make_mut(&mut row.cycles).retry_unbillable();
         }
     }
 

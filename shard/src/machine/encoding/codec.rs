@@ -17,10 +17,9 @@ pub use super::codec_outcome::{decode_outcome, encode_outcome};
 use super::wire::{self, command::Kind};
 use super::wire_ids::{decode_notes, encode_notes};
 use super::wire_moves;
-use super::wire_plain;
 use super::wire_values::{
-    account, billed_from_wire, billed_to_wire, cause_from_wire, cause_to_wire, cycle, file_from_wire, file_to_wire,
-    hash, period_from_wire, period_to_wire, slot, text,
+    account, cause_from_wire, cause_to_wire, cycle, file_from_wire, file_to_wire, hash, period_from_wire,
+    period_to_wire, slot, text,
 };
 use crate::base::formats;
 use crate::base::id::AccountId;
@@ -210,14 +209,14 @@ fn to_wire(command: &Command) -> wire::Command {
         }),
 
         // Plain customers come and are billed many at a time.
-        Command::Enrol(enrolment) => Kind::Enrol(wire_plain::Enrol::of(enrolment)),
+        Command::Enrol(enrolment) => Kind::Enrol(wire::Enrol::of(enrolment)),
         Command::UpdateProfile { root, change } => {
             Kind::UpdateProfile(wire::UpdateProfile { root: root.to_string(), change: change.clone() })
         }
-        Command::CutPlain { slot, cycle, manual } => Kind::CutPlain(wire_plain::CutPlain::of(*slot, *cycle, *manual)),
+        Command::CutPlain { slot, cycle, manual } => Kind::CutPlain(wire::CutPlain::of(*slot, *cycle, *manual)),
         Command::Compact { slot, cycle } => Kind::Compact(wire::StoreCycle::of(*slot, *cycle)),
         Command::BilledPlain { slot, cycle, cut, bills } => {
-            Kind::BilledPlain(wire_plain::BilledPlain::of(slot.0, cycle.ordinal(), *cut, bills))
+            Kind::BilledPlain(wire::BilledPlain::of(slot.0, cycle.ordinal(), *cut, bills))
         }
 
         // These commands close and bill cycles.
@@ -230,9 +229,8 @@ fn to_wire(command: &Command) -> wire::Command {
             manual: false,
             cause: Some(cause_to_wire(cause)),
         }),
-        Command::Billed { slot, roots } => {
-            Kind::Billed(wire::BilledRoots { slot: slot.0.into(), roots: roots.iter().map(billed_to_wire).collect() })
-        }
+        Command::CutDue { cuts, manual } => Kind::CutDue(wire::CutDue::of(cuts, *manual)),
+        Command::Billed { slot, roots } => Kind::Billed(wire::BilledRoots::of(*slot, roots)),
 
         // These commands migrate slots and transfer accounts.
         Command::FreezeSlots { id, slots } => {
@@ -368,10 +366,8 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             let cause = run.cause.as_ref().map_or(Ok(before), cause_from_wire)?;
             Command::StartBillingRun { root: account(&run.root)?, cycle: cycle(run.cycle)?, cause }
         }
-        Kind::Billed(billed) => Command::Billed {
-            slot: slot(billed.slot)?,
-            roots: billed.roots.iter().map(billed_from_wire).collect::<Result<_, _>>()?,
-        },
+        Kind::CutDue(cuts) => cuts.command()?,
+        Kind::Billed(billed) => billed.command()?,
 
         // These commands migrate slots and transfer accounts.
         Kind::FreezeSlots(freeze) => {

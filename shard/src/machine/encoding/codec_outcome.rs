@@ -65,6 +65,7 @@ fn outcome_to_wire(outcome: &CommandOutcome) -> wire::CommandOutcome {
         CommandOutcome::Done(Done::Enrolled { same, refused }) => {
             OutcomeKind::Enrolled(verdicts_to_wire(same, refused))
         }
+        CommandOutcome::Done(Done::Cuts(refused)) => OutcomeKind::Cuts(verdicts_to_wire(&[], refused)),
         CommandOutcome::Done(Done::Authorized(refused)) => OutcomeKind::Authorized(verdicts_to_wire(&[], refused)),
     };
     wire::CommandOutcome { kind: Some(kind) }
@@ -87,6 +88,7 @@ fn outcome_from_wire(outcome: wire::CommandOutcome) -> Result<CommandOutcome, St
         OutcomeKind::Enrolled(verdicts) => {
             Done::Enrolled { same: verdicts.same.clone(), refused: refusals_from_wire(verdicts)? }
         }
+        OutcomeKind::Cuts(verdicts) => Done::Cuts(refusals_from_wire(verdicts)?),
         OutcomeKind::Authorized(verdicts) => Done::Authorized(refusals_from_wire(verdicts)?),
     }))
 }

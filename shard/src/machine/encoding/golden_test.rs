@@ -41,12 +41,14 @@ use crate::machine::invoicing::contents::ContentId;
 use crate::machine::moves::slot_migration_test::empty;
 use crate::machine::numbering::register::{NumberRange, Reservation, Reservations};
 use crate::machine::offboarding::request::{OffboardingAction, OffboardingRequest};
-use crate::machine::plain::plain_fold::DoubleFold;
+use crate::machine::record::customer::TEST_BODY_BYTES_MAX;
 use crate::machine::records::ArchiveCommand;
 use crate::machine::state::State;
 use crate::machine::takeover::request::{InheritedProducers, NumberedProducer, Takeover};
 use crate::machine::tests::test_bill_store::TestBillStore;
+use crate::machine::tests::test_node::TestNode;
 use crate::machine::tests::test_shard::*;
+use crate::machine::v3::plain_fold::DoubleFold;
 use crate::placement::{SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
 use crate::usage::segment_writer::{HeadMode, Writer};
@@ -191,19 +193,17 @@ fn history() -> Vec<TestShard> {
     let document = ContractDocument::empty(&account("globex"), cycle("2024-11"), cycle("2024-11")).canonical();
     store.shard.ok(Command::AmendContract { document, replaces: NO_CONTRACT, event: None });
 
-    // A plain customer comes as a row and is closed with its slot. It has a balance and late usage, and then a new
-    // contract, after which it becomes plain again.
+    // An imported customer's bills go into pages. It has a balance and late usage, and then a new contract.
     let credit = r#"{"id":"c","mechanism":"credit","amount":"1"}"#;
     store.shard.ok(Command::Enrol(enrolment(&[("initech", 18)], Some(&standard(&format!("{CLAUSES},{credit}"), "")))));
     assert_eq!(store.shard.send("initech", "ids", HeadMode::ById, &rows("initech", 1, &[70])), "1 accepted");
-    close_slot(&mut store.shard, "initech", "2024-09");
+    close_in_page(&mut store.shard, "initech", "2024-09");
     let change = ProfileChange { name: Some("Initech Inc.".to_owned()), ..ProfileChange::default() };
     store.shard.ok(Command::UpdateProfile { root: account("initech"), change: change.into() });
     assert_eq!(store.shard.send("initech", "ids", HeadMode::ById, &rows("initech", 2, &[90])), "1 late");
-    assert!(close_slot(&mut store.shard, "initech", "2024-10")[0].correction().is_some());
+    close_in_page(&mut store.shard, "initech", "2024-10");
     let document = ContractDocument::empty(&account("initech"), cycle("2024-11"), cycle("2024-11")).canonical();
     store.shard.ok(Command::PutContract { document, job: String::new() });
-    assert_eq!(store.shard.ok(Command::Compact { slot: slot_of("initech"), cycle: cycle("2024-11") }), Done::Changed);
 
     let ranges = vec![NumberRange { pattern: "2024-{n:04}".into(), first: 413, count: 2 }];
     let slots = vec![Reservation { slot: slot_of("acme").0.into(), sequence: 0, ranges }];
@@ -256,10 +256,10 @@ fn history() -> Vec<TestShard> {
 
     // The second shard takes over the billing.
     other.stamp = store.shard.stamp;
+    other.effects.extend(store.shard.effects.iter().cloned());
     std::mem::swap(&mut store.shard, &mut other);
     store.push("2024-11", 9);
     store.close("2024-11");
-    store.store_old_cycles();
     store.recall("2024-09");
 
     // Its memory holds one id, so the others move to disk, are found there and expire.
@@ -276,7 +276,7 @@ fn history() -> Vec<TestShard> {
     let imported = enrolment(&[("umbrella", 1)], Some(&standard(credit, r#","name":"starter""#)));
     other.ok(Command::Enrol(Enrolment { catalogue: "eu".parse().unwrap(), profiles, ..imported }));
     assert_eq!(other.send("umbrella", "ids", HeadMode::ById, &rows("umbrella", 1, &[1_000])), "1 accepted");
-    assert_eq!(close_slot(&mut other, "umbrella", "2024-09")[0].payable.to_string(), "10.8");
+    assert_eq!(close_in_page(&mut other, "umbrella", "2024-09"), "10.8");
 
     // A customer's history is loaded and closed in shadow, and its next cycle is live.
     let mut arrival = HierarchyDocument::from_json(&hierarchy("wayne", "2024-09", "")).unwrap();
@@ -298,13 +298,16 @@ fn history() -> Vec<TestShard> {
     vec![other, store.shard]
 }
 
-/// Closes a month for the plain customers in a customer's slot.
-fn close_slot(shard: &mut TestShard, customer: &str, month: &str) -> Vec<PlainBill> {
-    let (slot, cycle) = (slot_of(customer), cycle(month));
-    shard.ok(Command::CutPlain { slot, cycle, manual: true });
-    let bills = fold_slot(&mut shard.state, slot, &shard.blobs, &shard.effects);
-    shard.ok(Command::BilledPlain { slot, cycle, cut: shard.index, bills: bills.clone() });
-    bills
+/// Closes a month with its bills in the log, and returns what is payable.
+fn close_in_page(shard: &mut TestShard, customer: &str, month: &str) -> String {
+    let (root, cycle) = (account(customer), cycle(month));
+    shard.ok(Command::Cut { root: root.clone(), cycle, manual: true });
+    let mut node = TestNode::of(std::mem::replace(shard, TestShard::new()));
+    let billed = node.fold(root, cycle, None);
+    *shard = node.shard;
+    let payable = billed.payables.iter().map(Money::to_string).collect();
+    shard.ok(Command::Billed { slot: slot_of(customer), roots: vec![billed] });
+    payable
 }
 
 /// The pages of history are among `effects`.
@@ -393,7 +396,7 @@ impl Replay {
         let (cause, cycles) = (run.map(|run| run.cause), view.cycles(root).unwrap());
         let voided: Vec<BillBody> = cycles.bills_being_voided().iter().map(|hash| self.bodies[hash].clone()).collect();
         let bodies = source.documents(cause.as_ref(), &earlier, &voided).unwrap().bodies;
-        if cause.is_some_and(|cause| !cause.rates_cycle()) {
+        if agreed.archive.is_none() {
             return self.compare(agreed, bodies);
         }
         let archive = match source.run {
@@ -463,6 +466,7 @@ fn kind(command: &Command) -> &'static str {
         Command::ActivateCatalogue { .. } => "activate-catalogue",
         Command::HoldCatalogue { .. } => "hold-catalogue",
         Command::Cut { .. } => "cut",
+        Command::CutDue { .. } => "cut-due",
         Command::StartBillingRun { .. } => "claim",
         Command::Billed { .. } => "billed",
         Command::FreezeSlots { .. } => "freeze-slots",
@@ -495,8 +499,8 @@ fn kind(command: &Command) -> &'static str {
     }
 }
 
-/// All of them.
-const KINDS: usize = 41;
+/// All but the five that only machine versions 1 to 3 take.
+const KINDS: usize = 37;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {
@@ -508,8 +512,10 @@ fn golden_logs_give_the_same_bytes() {
         return;
     }
 
-    // The log of every version must replay to its recorded bills and states.
-    for version in 1..=MACHINE_VERSION {
+    // The log of every version must replay to its recorded bills and states, whichever rows stay decoded.
+    let limits = [TEST_BODY_BYTES_MAX.get(), 0, usize::MAX];
+    for (version, limit) in (1..=MACHINE_VERSION).flat_map(|version| limits.map(|limit| (version, limit))) {
+        TEST_BODY_BYTES_MAX.set(limit);
         let text = std::fs::read_to_string(path(version)).expect("every version has its log");
         let mut kinds = BTreeSet::new();
         let mut documents = Vec::new();

@@ -1,10 +1,9 @@
 //! The stored bytes of log entries, outcomes and snapshots.
 
 pub mod codec;
+mod codec_batches;
 mod codec_outcome;
-pub(super) mod derived_hashes;
 pub mod snapshot;
-mod snapshot_customers;
 pub(super) mod snapshot_cycles;
 pub(super) mod snapshot_root;
 pub(super) mod snapshot_rows;
@@ -16,8 +15,8 @@ pub(super) mod wire_ids;
 pub mod wire_meters;
 pub(super) mod wire_moves;
 pub mod wire_pages;
-pub mod wire_plain;
-mod wire_plain_rows;
+pub(super) mod wire_plain_rows;
+pub mod wire_records;
 pub mod wire_state;
 pub(super) mod wire_values;
 mod wire_verdicts;

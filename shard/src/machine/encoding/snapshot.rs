@@ -28,7 +28,6 @@ use crate::base::rules::{FIRST_MACHINE, MACHINE_VERSION};
 use crate::base::time::Timestamp;
 use crate::machine::metering::epochs::{Epochs, LatestEpoch};
 use crate::machine::moves::migration_table::{ArrivingSlots, SlotMigrations};
-use crate::machine::plain::plain_root::Profiles;
 use crate::machine::query::View;
 use crate::machine::records::Outbox;
 use crate::machine::records::wire::OutboxPart;
@@ -213,7 +212,6 @@ impl State {
 pub(in crate::machine) struct SlotsReader {
     slots: BTreeMap<u16, Box<LiveSlot>>,
     gathering: Option<SlotInParts>,
-    profiles: Profiles,
 }
 
 /// A slot whose parts are being merged.
@@ -252,7 +250,7 @@ impl SlotsReader {
             return Err(bad("a part of the section is missing or is from another slot"));
         }
         let number = slot(section).map_err(|why| bad(&why))?.0;
-        let live = restore_slot(part, &mut self.profiles).map_err(|why| bad(&why))?;
+        let live = restore_slot(part).map_err(|why| bad(&why))?;
         if self.slots.insert(number, Box::new(live)).is_some() {
             return Err(bad("the section appears twice"));
         }

@@ -16,6 +16,22 @@ use crate::billing::invoicing::cycle::{
 };
 
 pub(in crate::machine) fn cycles_to_wire(cycles: &Cycles) -> wire_state::Cycles {
+    wire_state::Cycles {
+        first: cycles.first.ordinal(),
+        open: cycles.open.ordinal(),
+        carried: cycles.carried.as_deref().map(carried_to_wire),
+        chains: cycles.chains.iter().map(chain_to_wire).collect(),
+        balances: cycles.balances.iter().map(balance_to_wire).collect(),
+        ..bills_to_wire(cycles)
+    }
+}
+
+pub(in crate::machine) fn chain_to_wire((payer, chain): (&AccountId, &Chain)) -> wire::Bill {
+    wire::Bill { payer: payer.to_string(), number: chain.count, hash: chain.last.to_vec(), ..wire::Bill::default() }
+}
+
+/// The cutoffs and bill runs that are in memory, and what is due.
+pub(in crate::machine) fn bills_to_wire(cycles: &Cycles) -> wire_state::Cycles {
     let cut = |cut: &CutCycle| {
         let (bills, archive) = match &cut.phase {
             Phase::Closing => (Vec::new(), Vec::new()),
@@ -33,21 +49,9 @@ pub(in crate::machine) fn cycles_to_wire(cycles: &Cycles) -> wire_state::Cycles 
             late_archives: cut.late_archives.iter().map(|hash| hash.to_vec()).collect(),
         }
     };
-    let chain = |(payer, chain): (&AccountId, &Chain)| wire::Bill {
-        payer: payer.to_string(),
-        number: chain.count,
-        hash: chain.last.to_vec(),
-        ..wire::Bill::default()
-    };
-
     wire_state::Cycles {
-        first: cycles.first.ordinal(),
-        open: cycles.open.ordinal(),
-        carried: cycles.carried.as_deref().map(carried_to_wire),
         is_recalled: cycles.is_recalled,
         cut: cycles.cut.iter().map(cut).collect(),
-        chains: cycles.chains.iter().map(chain).collect(),
-        balances: cycles.balances.iter().map(balance_to_wire).collect(),
         run: cycles.run.as_ref().map(run_to_wire),
         off_cycle: cycles.off_cycle.iter().map(off_cycle_to_wire).collect(),
         late: cycles
@@ -72,6 +76,7 @@ pub(in crate::machine) fn cycles_to_wire(cycles: &Cycles) -> wire_state::Cycles 
                 retry_at: own.retry_at.0,
             })
             .collect(),
+        ..wire_state::Cycles::default()
     }
 }
 

@@ -1,8 +1,8 @@
-//! Converts a customer's hierarchy, contracts and cycles to and from their snapshot messages.
+//! Converts a customer's hierarchy, contracts and addresses to and from their snapshot messages.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::snapshot_cycles::{cycles_from_wire, cycles_to_wire};
 use super::wire_values::{
     account, cycle, hash, money_from_wire, money_to_wire, period_from_wire, period_to_wire, text,
 };
@@ -16,39 +16,17 @@ use crate::base::location::Location;
 use crate::base::residence::Residence;
 use crate::base::time::CycleId;
 use crate::base::time::Timestamp;
-use crate::billing::invoicing::cycle::Cycles;
-use crate::contract::holdings::split::SplitContract;
-use crate::contract::past_grants::PastGrants;
+use crate::contract::holdings::base::BaseContract;
 use crate::machine::customers::contract_version::{AutomaticBills, Content, ContractVersion, SplitContent};
-use crate::machine::customers::root_row::EarlierAddress;
-use crate::machine::customers::root_row::RootRow;
-use crate::machine::plain::plain_extras::OwnDocuments;
-use crate::usage::series::NONE;
+use crate::machine::record::root_row::EarlierAddress;
 
-/// All fields but the hierarchy.
-pub(in crate::machine) fn row_to_wire(row: &RootRow) -> wire_state::Root {
-    wire_state::Root {
-        document: row.document.to_vec(),
-        catalogue: row.catalogue.into(),
-        contracts: row.contracts.iter().map(contract_to_wire).collect(),
-        cycles: Some(cycles_to_wire(&row.cycles)),
-        jobs: row.jobs.iter().map(|job| job.to_vec()).collect(),
-        halted: row.halted,
-        plain_cycles: row.plain_until.ordinal() - row.hierarchy.first.ordinal(),
-        is_imported: row.is_imported,
-        past_grants: row.past_grants.as_bytes().to_vec(),
-        residence: row.residence.code(),
-        location: row.location.code().to_owned(),
-        earlier_addresses: row.earlier_addresses.iter().map(address_to_wire).collect(),
-        ..wire_state::Root::default()
-    }
-}
-
-fn address_to_wire(EarlierAddress { until, residence, location }: &EarlierAddress) -> wire::EarlierAddress {
+pub(in crate::machine) fn address_to_wire(
+    EarlierAddress { until, residence, location }: &EarlierAddress,
+) -> wire::EarlierAddress {
     wire::EarlierAddress { until: until.ordinal(), residence: residence.code(), location: location.code().to_owned() }
 }
 
-fn address_from_wire(address: &wire::EarlierAddress) -> Result<EarlierAddress, &'static str> {
+pub(in crate::machine) fn address_from_wire(address: &wire::EarlierAddress) -> Result<EarlierAddress, &'static str> {
     Ok(EarlierAddress {
         until: CycleId::from_ordinal(address.until).ok_or("an earlier address has an invalid cycle")?,
         residence: Residence::from_code(address.residence)?,
@@ -56,46 +34,40 @@ fn address_from_wire(address: &wire::EarlierAddress) -> Result<EarlierAddress, &
     })
 }
 
-/// The documents of a plain customer have the form of a root without cycles.
-pub(super) fn documents_to_wire(documents: &OwnDocuments) -> wire_state::Root {
-    wire_state::Root {
-        hierarchy: documents.hierarchy.as_ref().map(|hierarchy| hierarchy_to_wire(hierarchy.parts())),
-        document: documents.document.to_vec(),
-        contracts: documents.contracts.iter().map(contract_to_wire).collect(),
-        jobs: documents.jobs.iter().map(|job| job.to_vec()).collect(),
-        past_grants: documents.past_grants.as_bytes().to_vec(),
-        ..wire_state::Root::default()
-    }
-}
-
 pub(in crate::machine) fn contract_to_wire(contract: &ContractVersion) -> wire_state::Contract {
-    let overrides = contract.split().and_then(|split| split.overrides.clone());
+    let overrides = contract.split_content().and_then(|split| split.overrides.clone());
     wire_state::Contract {
         version: contract.version,
         hash: contract.hash.to_vec(),
         effective: contract.effective.ordinal(),
         until: contract.until.map(|until| until.ordinal()),
         document: contract.base_json().to_vec(),
-        holdings: contract.split().map(|split| split.holdings.to_vec()).unwrap_or_default(),
+        holdings: contract.split_content().map(|split| split.holdings.to_vec()).unwrap_or_default(),
         has_overrides: overrides.is_some(),
         overrides: overrides.unwrap_or_default(),
         stages: contract.stages,
         is_amendment: contract.is_amendment,
         amends_until: contract.amends_until.map(|until| until.ordinal()),
-        automatic: u32::from(contract.automatic.purchases)
-            | u32::from(contract.automatic.shortfalls) << 1
-            | u32::from(contract.automatic.top_ups) << 2,
+        automatic: contract.automatic.to_wire(),
     }
 }
 
 pub(in crate::machine) fn contract_from_wire(contract: &wire_state::Contract) -> Result<ContractVersion, String> {
-    let content = match contract.holdings.is_empty() {
-        true => Content::Whole(contract.document.as_slice().into()),
-        false => Content::Split(Arc::new(SplitContent {
-            contract: SplitContract::read(&contract.document, &contract.holdings)?,
-            holdings: contract.holdings.as_slice().into(),
-            overrides: contract.has_overrides.then(|| contract.overrides.clone()),
-        })),
+    let version = contract_from_parts(contract, None)?;
+    version.check_holdings().map(|()| version)
+}
+
+/// The same without a check of the holdings. A `base` takes the place of the stored one.
+pub(in crate::machine) fn contract_from_parts(
+    contract: &wire_state::Contract,
+    base: Option<Arc<BaseContract>>,
+) -> Result<ContractVersion, String> {
+    let content = if contract.holdings.is_empty() {
+        Content::Whole(contract.document.as_slice().into())
+    } else {
+        let base = base.map_or_else(|| BaseContract::read(&contract.document), Ok).map_err(text)?;
+        let overrides = contract.has_overrides.then(|| contract.overrides.clone());
+        Content::Split(Arc::new(SplitContent::encoded(base, &contract.holdings, overrides)))
     };
     Ok(ContractVersion {
         version: contract.version,
@@ -106,49 +78,16 @@ pub(in crate::machine) fn contract_from_wire(contract: &wire_state::Contract) ->
         stages: contract.stages,
         is_amendment: contract.is_amendment,
         amends_until: contract.amends_until.map(cycle).transpose()?,
-        automatic: AutomaticBills {
-            purchases: contract.automatic & 1 != 0,
-            shortfalls: contract.automatic & 2 != 0,
-            top_ups: contract.automatic & 4 != 0,
-        },
+        automatic: AutomaticBills::from_wire(contract.automatic),
     })
 }
 
-pub(super) fn documents_from_wire(root: &wire_state::Root) -> Result<OwnDocuments, String> {
-    let jobs = root.jobs.iter().map(|job| job.as_slice().try_into().map_err(|_| "a job key is not 16 bytes long"));
-    Ok(OwnDocuments {
-        hierarchy: root.hierarchy.as_ref().map(hierarchy_from_wire).transpose()?.map(Arc::new),
-        document: hash(&root.document)?,
-        jobs: Arc::new(jobs.collect::<Result<_, _>>()?),
-        contracts: root.contracts.iter().map(contract_from_wire).collect::<Result<_, _>>()?,
-        past_grants: PastGrants::from_bytes(&root.past_grants)?,
-    })
+pub(in crate::machine) fn jobs_from_wire(jobs: &[Vec<u8>]) -> Result<Arc<VecDeque<[u8; 16]>>, String> {
+    let jobs = jobs.iter().map(|job| job.as_slice().try_into().map_err(|_| "a job key is not 16 bytes long"));
+    Ok(Arc::new(jobs.collect::<Result<_, _>>()?))
 }
 
-pub(in crate::machine) fn row_from_wire(root: &wire_state::Root, hierarchy: Arc<Hierarchy>) -> Result<RootRow, String> {
-    let OwnDocuments { document, jobs, contracts, past_grants, .. } = documents_from_wire(root)?;
-    let cycles = cycles_from_wire(root.cycles.as_ref().ok_or("a customer's billing cycles are missing")?)?;
-    let cycles = Arc::new(Cycles { calendar: hierarchy.calendar.clone(), ends_on: hierarchy.ends_on, ..cycles });
-    Ok(RootRow {
-        plain_until: cycle(hierarchy.first.ordinal().saturating_add(root.plain_cycles))?,
-        hierarchy,
-        document,
-        catalogue: root.catalogue as u16,
-        contracts: Arc::new(contracts),
-        cycles,
-        jobs,
-        is_imported: root.is_imported,
-        past_grants,
-        residence: Residence::from_code(root.residence)?,
-        location: Location::from_code(&root.location),
-        earlier_addresses: root.earlier_addresses.iter().map(address_from_wire).collect::<Result<_, _>>()?,
-        series: 0,
-        newest: NONE,
-        halted: root.halted,
-    })
-}
-
-pub(super) fn hierarchy_to_wire(parts: Parts) -> wire_state::Hierarchy {
+pub(in crate::machine) fn hierarchy_to_wire(parts: Parts) -> wire_state::Hierarchy {
     let terms = |terms: &[TermParts]| {
         let term = |term: &TermParts| {
             [term.since.ordinal(), term.payer.into(), term.group.map_or(0, |group| u32::from(group) + 1)]
@@ -191,7 +130,7 @@ impl wire_state::Hierarchy {
     }
 }
 
-pub(super) fn hierarchy_from_wire(hierarchy: &wire_state::Hierarchy) -> Result<Hierarchy, String> {
+pub(in crate::machine) fn hierarchy_from_wire(hierarchy: &wire_state::Hierarchy) -> Result<Hierarchy, String> {
     let term = |term: &[u32]| {
         let group = term[2].checked_sub(1).map(u16::try_from).transpose().map_err(text)?;
         Ok::<_, String>(TermParts { since: cycle(term[0])?, payer: u16::try_from(term[1]).map_err(text)?, group })

@@ -3,29 +3,26 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::snapshot_customers::{restore_customer, restore_frozen, write_customers};
 use super::snapshot_rows::{
     cell_from_wire, cell_to_wire, dimensions_from_wire, dimensions_to_wire, meter_from_wire, meter_to_wire,
     observation_from_wire, observation_to_wire, producer_from_wire, producer_to_wire, with_checksum,
 };
 use super::wire;
 use super::wire_ids::{mark_from_wire, mark_to_wire, read_queues, run_from_wire, run_to_wire, write_queues};
-use super::wire_plain::{PlainExtras, RootPacker};
 use super::wire_state;
-use super::wire_values::{
-    account, cycle, file_from_wire, file_to_wire, hash, period_from_wire, period_to_wire, slot, text,
-};
+use super::wire_values::{account, cycle, file_from_wire, file_to_wire, period_from_wire, period_to_wire, slot, text};
 use crate::base::id::{AccountId, CatalogueName, ProducerId};
 use crate::base::packed::{Pack, Unpacker};
 use crate::books::storage::slot_books::SlotBooks;
 use crate::machine::authorization::holds::HoldTable;
 use crate::machine::customers::profile_table::ProfileTable;
-use crate::machine::customers::roots::{Root, Roots};
 use crate::machine::moves::level_outbox::LevelOutbox;
 use crate::machine::moves::transfer_table::Transfers;
 use crate::machine::numbering::register::NumberRegister;
-use crate::machine::plain::plain_root::Profiles;
-use crate::machine::state::{Home, LiveSlot, SlotData};
+use crate::machine::pages::page_list::PageEntry;
+use crate::machine::record::snapshot::{read_records, write_records};
+use crate::machine::state::{FrozenCounters, Home, LiveSlot, SlotData};
+use crate::machine::v3;
 use crate::usage::counter::{LANES, Meta, SideCell, SideKey};
 use crate::usage::deduplication::{Deduplication, DepartedProducers};
 use crate::usage::ids::IdEntry;
@@ -35,7 +32,7 @@ use crate::usage::segment::Definition;
 use crate::usage::series::SeriesIndex;
 
 /// Rows of one list in one part: parts stay below about a megabyte.
-pub(super) const PART_ROWS: usize = 8_192;
+pub(in crate::machine) const PART_ROWS: usize = 8_192;
 
 /// Writes a slot, part by part.
 pub(in crate::machine) fn write_slot_with_checksums(data: &SlotData, sink: &mut dyn FnMut(&[u8])) {
@@ -58,7 +55,7 @@ fn write_slot(data: &SlotData, sink: &mut dyn FnMut(&wire_state::SlotPart)) {
         forgotten_until: data.deduplication.departed.everybody,
         looked_at: data.deduplication.departed.looked_at,
         expired_ids: data.deduplication.recent.expired.map(mark_to_wire),
-        packs_customers: data.roots.packs(),
+        packs_customers: v3::snapshot::packs(&data.roots),
         exact_ids_since: data.exact_ids_since,
         archive_rows: data.archive_rows,
         level_records_made: data.level_records().made(),
@@ -69,8 +66,13 @@ fn write_slot(data: &SlotData, sink: &mut dyn FnMut(&wire_state::SlotPart)) {
 
 /// The long lists, in parts of [`PART_ROWS`].
 fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
-    write_customers(&data.roots, put);
-    write_plain(data, put);
+    match data.roots.cohorts {
+        None => write_records(&data.roots, &mut |part| {
+            put(wire_state::SlotPart { records: Some(part), ..Default::default() })
+        }),
+        Some(_) => v3::snapshot::write_customers(&data.roots, put),
+    }
+    write_bill_counts(data, put);
     data.customer_profiles
         .write(&mut |part| put(wire_state::SlotPart { customer_profiles: vec![part], ..Default::default() }));
 
@@ -151,9 +153,7 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
     });
     in_parts(data.transfers().iter(), put, |part, transfer| part.transfers.push(transfer.to_wire()));
     in_parts(data.level_records().to_wire(), put, |part, record| part.level_records.push(record));
-    in_parts(data.pages.iter(), put, |part, (cycle, hash)| {
-        part.pages.push(wire_state::PageId { cycle: cycle.ordinal(), hash: hash.to_vec() });
-    });
+    in_parts(data.pages.iter(), put, |part, page| part.pages.push(page.to_wire()));
     if let Some(holds) = &data.holds {
         holds.write(&mut |part| put(wire_state::SlotPart { holds: vec![part], ..Default::default() }));
     }
@@ -163,19 +163,11 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
     data.books.write(&mut |part| put(wire_state::SlotPart { books: vec![part], ..wire_state::SlotPart::default() }));
 }
 
-fn write_plain(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
-    let mut writer = RootPacker::default();
-    data.roots.touch_names();
-    in_parts(data.roots.plain(), put, |part, (number, plain)| {
-        let part = part.plain.get_or_insert_default();
-        packed(&mut part.roots).number(number);
-        writer.pack(&mut part.terms, plain, packed(&mut part.roots));
-        part.extras.extend(plain.extras.as_ref().map(|extras| PlainExtras::of(number, extras)));
-    });
-    in_parts(data.plain_bills.iter(), put, |part, (cycle, bills)| {
+fn write_bill_counts(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
+    in_parts(data.closing_bills.iter(), put, |part, (cycle, bills)| {
         part.plain.get_or_insert_default().bills.extend([cycle.ordinal().into(), *bills]);
     });
-    in_parts(data.plain_shadow_bills.iter(), put, |part, (cycle, bills)| {
+    in_parts(data.shadow_bills.iter(), put, |part, (cycle, bills)| {
         part.plain.get_or_insert_default().shadow_bills.extend([cycle.ordinal().into(), *bills]);
     });
 }
@@ -220,14 +212,14 @@ fn write_deduplication(known: &Deduplication, put: &mut dyn FnMut(wire_state::Sl
 }
 
 /// The packed rows of a part. They are a list of one, so that merging parts keeps those of each.
-fn packed(list: &mut Vec<Vec<u8>>) -> &mut Vec<u8> {
+pub(in crate::machine) fn packed(list: &mut Vec<Vec<u8>>) -> &mut Vec<u8> {
     if list.is_empty() {
         list.push(Vec::new());
     }
     &mut list[0]
 }
 
-fn in_parts<T>(
+pub(in crate::machine) fn in_parts<T>(
     rows: impl Iterator<Item = T>,
     put: &mut dyn FnMut(wire_state::SlotPart),
     mut add: impl FnMut(&mut wire_state::SlotPart, T),
@@ -246,12 +238,12 @@ fn in_parts<T>(
     }
 }
 
-pub(super) fn restore_slot(mut part: wire_state::SlotPart, profiles: &mut Profiles) -> Result<LiveSlot, String> {
+pub(super) fn restore_slot(mut part: wire_state::SlotPart) -> Result<LiveSlot, String> {
     let mut data = SlotData::new(slot(part.slot)?, part.generation);
     let catalogues = part.catalogues.iter().map(|name| CatalogueName::new(name).map_err(text));
     data.catalogues = Arc::new(catalogues.collect::<Result<_, _>>()?);
     data.meters = Arc::new(part.meters.iter().map(meter_from_wire).collect::<Result<_, _>>()?);
-    restore_roots(&mut data, &mut part, profiles)?;
+    restore_roots(&mut data, &mut part)?;
     data.customer_profiles = ProfileTable::read(&part.customer_profiles, data.roots.len())?;
     restore_series(&mut data, &part)?;
     restore_counters(&mut data, &part)?;
@@ -266,8 +258,8 @@ pub(super) fn restore_slot(mut part: wire_state::SlotPart, profiles: &mut Profil
     for entry in &part.directory {
         let periods: Vec<_> = entry.periods.iter().map(period_from_wire).collect();
         let name = account(&entry.account)?;
-        if data.is_plain(&name) {
-            return Err("the account directory has an unexpected entry for a plain customer".to_owned());
+        if data.unlisted(&name).is_some() {
+            return Err("the account directory has an unexpected entry for an unlisted customer".to_owned());
         }
         data.directory.put(&name, &account(&entry.root)?, &periods).map_err(text)?;
     }
@@ -281,40 +273,45 @@ pub(super) fn restore_slot(mut part: wire_state::SlotPart, profiles: &mut Profil
     if part.level_records_made > 0 {
         data.level_records = Some(Arc::new(LevelOutbox::from_wire(&part.level_records, part.level_records_made)?));
     }
-    let pages = part.pages.iter().map(|page| Ok((cycle(page.cycle)?, hash(&page.hash)?)));
-    data.pages = Arc::new(pages.collect::<Result<_, String>>()?);
+    data.pages = Arc::new(part.pages.iter().map(PageEntry::from_wire).collect::<Result<_, _>>()?);
     data.books = Arc::new(SlotBooks::read(&part.books, data.roots.len())?);
     data.numbers = Arc::new(part.numbers.unwrap_or_default());
     Ok(LiveSlot::new(data))
 }
 
-fn restore_roots(data: &mut SlotData, part: &mut wire_state::SlotPart, profiles: &mut Profiles) -> Result<(), String> {
-    let plain = part.plain.as_ref().map(|plain| plain.read(&data.catalogues, profiles)).transpose()?;
-    let (mut plain, mut exceptions) =
-        (plain.unwrap_or_default().into_iter().peekable(), std::mem::take(&mut part.roots).into_iter());
-    data.roots = Roots::new(part.packs_customers);
-    while plain.len() + exceptions.len() > 0 {
-        let number = match plain.next_if(|(number, _)| *number as usize == data.roots.len()) {
-            Some((_, plain)) => data.roots.push(Root::Plain(plain)),
-            None => {
-                let row = exceptions.next().ok_or("the customer numbers have a gap")?;
-                restore_customer(&mut data.roots, row, &part.zones)?
-            }
-        };
-        let root = &data.roots[number];
-        let catalogue = data.catalogues.get(usize::from(root.catalogue()));
-        let is_known = catalogue.is_some_and(|name| root.settings().is_none_or(|tree| tree.catalogue == *name));
-        if !is_known || data.roots.len() > Meta::ROOTS_MAX {
-            return Err("a customer refers to a missing catalogue, or the slot has too many customers".to_owned());
-        }
+fn restore_roots(data: &mut SlotData, part: &mut wire_state::SlotPart) -> Result<(), String> {
+    data.roots = match part.records.take() {
+        Some(records) => read_records(&records)?,
+        None => v3::snapshot::read_customers(part, &data.catalogues)?,
+    };
+    let has_catalogue = |number: u32| {
+        let customer = &data.roots[number];
+        data.catalogues.get(usize::from(customer.catalogue())) == Some(&customer.settings().catalogue)
+    };
+    if data.roots.len() > Meta::ROOTS_MAX || !(0..data.roots.len() as u32).all(has_catalogue) {
+        return Err("a customer refers to a missing catalogue, or the slot has too many customers".to_owned());
     }
 
     let bills = part.plain.iter().flat_map(|plain| plain.bills.chunks_exact(2));
     let shadow_bills = part.plain.iter().flat_map(|plain| plain.shadow_bills.chunks_exact(2));
     let count = |pair: &[u64]| Ok((cycle(u32::try_from(pair[0]).map_err(text)?)?, pair[1]));
-    data.plain_bills = Arc::new(bills.map(count).collect::<Result<_, String>>()?);
-    data.plain_shadow_bills = Arc::new(shadow_bills.map(count).collect::<Result<_, String>>()?);
+    data.closing_bills = Arc::new(bills.map(count).collect::<Result<_, String>>()?);
+    data.shadow_bills = Arc::new(shadow_bills.map(count).collect::<Result<_, String>>()?);
     Ok(())
+}
+
+/// Every root with a billing run has its series here, if there are any.
+fn restore_frozen(
+    data: &SlotData,
+    series: Vec<wire_state::FrozenSeries>,
+) -> Result<BTreeMap<u32, FrozenCounters>, String> {
+    let with_run = data.roots.exceptional().filter(|(_, row)| row.cycles.run.is_some());
+    let mut frozen: BTreeMap<u32, Vec<_>> = with_run.map(|(number, _)| (number, Vec::new())).collect();
+    for own in series {
+        let of_root = frozen.get_mut(&own.root).ok_or("frozen counters refer to a billing run that is missing")?;
+        of_root.push(own.series.ok_or("a series that was frozen for a billing run has no data")?);
+    }
+    Ok(frozen.into_iter().map(|(number, series)| (number, FrozenCounters::Packed(Arc::new(series)))).collect())
 }
 
 fn restore_deduplication(part: &wire_state::SlotPart) -> Result<Deduplication, String> {

@@ -18,7 +18,7 @@ pub struct Command {
     #[prost(
         oneof = "command::Kind",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, \
-                33, 34, 40, 45, 50, 55, 56, 57, 58, 59, 60, 61, 62"
+                33, 34, 40, 45, 50, 55, 56, 57, 58, 59, 60, 61, 62, 63"
     )]
     pub kind: Option<command::Kind>,
 }
@@ -108,6 +108,8 @@ pub mod command {
         Archive(Vec<u8>),
         #[prost(message, tag = "62")]
         BackdateContract(super::PutDocument),
+        #[prost(message, tag = "63")]
+        CutDue(super::CutDue),
     }
 }
 
@@ -324,6 +326,15 @@ pub struct Cut {
 }
 
 #[derive(Clone, PartialEq, Message)]
+pub struct CutDue {
+    /// Packed: each customer's name and cycle.
+    #[prost(bytes = "vec", tag = "1")]
+    pub cuts: Vec<u8>,
+    #[prost(bool, tag = "2")]
+    pub manual: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
 pub struct StartBillingRun {
     #[prost(string, tag = "1")]
     pub root: String,
@@ -395,6 +406,9 @@ pub struct BilledRoots {
     pub slot: u32,
     #[prost(message, repeated, tag = "2")]
     pub roots: Vec<BilledRoot>,
+    /// The parts of their bodies.
+    #[prost(bytes = "vec", tag = "3")]
+    pub parts: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -423,6 +437,9 @@ pub struct BilledRoot {
     pub sales: Vec<u8>,
     #[prost(uint32, repeated, tag = "11")]
     pub taxed_at_zero: Vec<u32>,
+    /// Packed: the numbers of the parts of each body.
+    #[prost(bytes = "vec", tag = "12")]
+    pub bodies: Vec<u8>,
 }
 
 /// A bill's content, and its envelope once it is issued.
@@ -479,7 +496,7 @@ pub struct CommandOutcomes {
 
 #[derive(Clone, PartialEq, Message)]
 pub struct CommandOutcome {
-    #[prost(oneof = "command_outcome::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "command_outcome::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub kind: Option<command_outcome::Kind>,
 }
 
@@ -507,6 +524,8 @@ pub mod command_outcome {
         ToppedUp(Vec<u8>),
         #[prost(message, tag = "10")]
         Authorized(super::EnrolmentVerdicts),
+        #[prost(message, tag = "11")]
+        Cuts(super::EnrolmentVerdicts),
     }
 }
 

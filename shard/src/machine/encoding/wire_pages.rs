@@ -21,6 +21,38 @@ pub struct HistoryPage {
     /// A page of corrections has these, and nothing else. They add to rows in earlier pages of the cycle.
     #[prost(message, repeated, tag = "5")]
     pub corrections: Vec<CorrectionRow>,
+    /// A page that a close of machine version 4 or later has written has this, and nothing else.
+    #[prost(message, optional, tag = "6")]
+    pub closed: Option<ClosedPage>,
+    /// An index has these pages of its cycle, oldest first, and nothing else.
+    #[prost(message, repeated, tag = "7")]
+    pub index: Vec<PageId>,
+}
+
+/// Names a page of history.
+#[derive(Clone, PartialEq, Message)]
+pub struct PageId {
+    #[prost(uint32, tag = "1")]
+    pub cycle: u32,
+    #[prost(bytes = "vec", tag = "2")]
+    pub hash: Vec<u8>,
+    /// The range of its customers' numbers. Both are 0 if it may hold any.
+    #[prost(uint32, tag = "3")]
+    pub first_customer: u32,
+    #[prost(uint32, tag = "4")]
+    pub end_customer: u32,
+}
+
+/// Closed cycles with their bills and counters; `pages/row_writer.rs` packs its rows.
+#[derive(Clone, PartialEq, Message)]
+pub struct ClosedPage {
+    #[prost(int64, tag = "1")]
+    pub issued_at: i64,
+    /// The byte strings that rows refer to by number.
+    #[prost(bytes = "vec", tag = "2")]
+    pub parts: Vec<u8>,
+    #[prost(bytes = "vec", tag = "3")]
+    pub rows: Vec<u8>,
 }
 
 /// The correction of a plain customer's cycle for its late usage.

@@ -1,4 +1,4 @@
-//! The protobuf messages that hold plain customers in snapshots and pages. `wire_plain.rs` writes and reads them.
+//! The protobuf messages that hold plain customers in snapshots and pages. `v3/wire.rs` writes and reads them.
 
 use prost::Message;
 

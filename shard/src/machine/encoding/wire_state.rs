@@ -168,7 +168,7 @@ pub struct SlotPart {
     #[prost(uint64, tag = "27")]
     pub level_records_made: u64,
     #[prost(message, repeated, tag = "28")]
-    pub pages: Vec<PageId>,
+    pub pages: Vec<super::wire_pages::PageId>,
     /// `roots` are the others, which take the numbers that these leave free.
     #[prost(message, optional, tag = "29")]
     pub plain: Option<super::wire_plain_rows::PlainRoots>,
@@ -208,6 +208,9 @@ pub struct SlotPart {
     /// In the last part.
     #[prost(uint64, tag = "56")]
     pub archive_rows: u64,
+    /// Replaces `roots`, `zones` and the rows of `plain` from machine version 4 on.
+    #[prost(message, optional, tag = "57")]
+    pub records: Option<super::wire_records::Records>,
 }
 
 /// An entry that a meter keeps; 128-bit numbers are zigzag.
@@ -580,15 +583,6 @@ pub struct HomeOf {
     pub file: Option<FileProgress>,
     #[prost(int64, tag = "4")]
     pub day: i64,
-}
-
-/// Names a page of history.
-#[derive(Clone, PartialEq, Message)]
-pub struct PageId {
-    #[prost(uint32, tag = "1")]
-    pub cycle: u32,
-    #[prost(bytes = "vec", tag = "2")]
-    pub hash: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -15,13 +15,13 @@ use crate::base::time::{CycleId, Period, Timestamp};
 use crate::billing::invoicing::cycle::{BillHash, Inputs, IssuedBill, Posting};
 use crate::billing::invoicing::kind::{Cause, Kind, OneOff, OneOffLine, Refund, Void};
 use crate::contract::balance::BalanceKey;
-use crate::machine::command::{BilledRoot, FileProgress};
+use crate::machine::command::FileProgress;
 
-pub(super) fn refusal_to_wire(refusal: &Refusal) -> wire::Refusal {
+pub(in crate::machine) fn refusal_to_wire(refusal: &Refusal) -> wire::Refusal {
     wire::Refusal { reason: refusal.reason.number().into(), detail: refusal.detail.clone() }
 }
 
-pub(super) fn refusal_from_wire(refusal: wire::Refusal) -> Result<Refusal, String> {
+pub(in crate::machine) fn refusal_from_wire(refusal: wire::Refusal) -> Result<Refusal, String> {
     let reason = u8::try_from(refusal.reason).ok().and_then(Reason::from_number);
     Ok(Refusal {
         reason: reason.ok_or("a rejection has a reason code that this binary does not recognise")?,
@@ -29,19 +29,19 @@ pub(super) fn refusal_from_wire(refusal: wire::Refusal) -> Result<Refusal, Strin
     })
 }
 
-pub(super) fn file_to_wire(file: &FileProgress) -> wire::FileProgress {
+pub(in crate::machine) fn file_to_wire(file: &FileProgress) -> wire::FileProgress {
     wire::FileProgress { lines: file.lines, digest: file.digest.to_vec() }
 }
 
-pub(super) fn file_from_wire(file: &wire::FileProgress) -> Result<FileProgress, String> {
+pub(in crate::machine) fn file_from_wire(file: &wire::FileProgress) -> Result<FileProgress, String> {
     Ok(FileProgress { lines: file.lines, digest: hash(&file.digest)? })
 }
 
-pub(super) fn period_to_wire(period: &Period) -> wire::Period {
+pub(in crate::machine) fn period_to_wire(period: &Period) -> wire::Period {
     wire::Period { from: period.from.0, until: period.until.0 }
 }
 
-pub(super) fn period_from_wire(period: &wire::Period) -> Period {
+pub(in crate::machine) fn period_from_wire(period: &wire::Period) -> Period {
     Period { from: Timestamp(period.from), until: Timestamp(period.until) }
 }
 
@@ -53,7 +53,7 @@ pub(in crate::machine) fn posting_from_wire(posting: &wire::Posting) -> Result<P
     Ok(Posting { balance: posting.balance.parse().map_err(text)?, amount: money_from_wire(&posting.amount)? })
 }
 
-pub(super) fn bill_to_wire(bill: &BillHash) -> wire::Bill {
+pub(in crate::machine) fn bill_to_wire(bill: &BillHash) -> wire::Bill {
     wire::Bill {
         payer: bill.payer.to_string(),
         currency: bill.currency.to_string(),
@@ -62,12 +62,12 @@ pub(super) fn bill_to_wire(bill: &BillHash) -> wire::Bill {
     }
 }
 
-pub(super) fn bill_from_wire(bill: &wire::Bill) -> Result<BillHash, String> {
+pub(in crate::machine) fn bill_from_wire(bill: &wire::Bill) -> Result<BillHash, String> {
     let currency = Currency::new(&bill.currency).map_err(text)?;
     Ok(BillHash { payer: account(&bill.payer)?, currency, body_hash: hash(&bill.body_hash)? })
 }
 
-pub(super) fn issued_to_wire(bill: &IssuedBill) -> wire::Bill {
+pub(in crate::machine) fn issued_to_wire(bill: &IssuedBill) -> wire::Bill {
     wire::Bill {
         payer: bill.payer.to_string(),
         currency: bill.currency.to_string(),
@@ -80,7 +80,7 @@ pub(super) fn issued_to_wire(bill: &IssuedBill) -> wire::Bill {
     }
 }
 
-pub(super) fn issued_from_wire(bill: &wire::Bill) -> Result<IssuedBill, String> {
+pub(in crate::machine) fn issued_from_wire(bill: &wire::Bill) -> Result<IssuedBill, String> {
     let BillHash { payer, currency, body_hash } = bill_from_wire(bill)?;
     Ok(IssuedBill {
         payer,
@@ -95,7 +95,7 @@ pub(super) fn issued_from_wire(bill: &wire::Bill) -> Result<IssuedBill, String> 
 }
 
 /// No sales take no bytes, so entries without any are the same as under machine version 1.
-pub(super) fn sales_to_wire<T: serde::Serialize>(sales: &[T]) -> Vec<u8> {
+pub(in crate::machine) fn sales_to_wire<T: serde::Serialize>(sales: &[T]) -> Vec<u8> {
     if sales.is_empty() {
         Vec::new()
     } else {
@@ -103,43 +103,11 @@ pub(super) fn sales_to_wire<T: serde::Serialize>(sales: &[T]) -> Vec<u8> {
     }
 }
 
-pub(super) fn sales_from_wire<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<Vec<T>, String> {
+pub(in crate::machine) fn sales_from_wire<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<Vec<T>, String> {
     if bytes.is_empty() { Ok(Vec::new()) } else { postcard::from_bytes(bytes).map_err(text) }
 }
 
-pub(super) fn billed_to_wire(billed: &BilledRoot) -> wire::BilledRoot {
-    wire::BilledRoot {
-        root: billed.root.to_string(),
-        cycle: billed.cycle.ordinal(),
-        bills: billed.bills.iter().map(bill_to_wire).collect(),
-        postings: billed.postings.iter().map(posting_to_wire).collect(),
-        run: billed.run.unwrap_or(0),
-        archive: billed.archive.map_or(Vec::new(), |hash| hash.to_vec()),
-        failure: billed.failure.clone(),
-        payables: billed.payables.iter().copied().map(money_to_wire).collect(),
-        sales: sales_to_wire(&billed.sales),
-        unpriced: billed.unpriced,
-        taxed_at_zero: billed.taxed_at_zero.clone(),
-    }
-}
-
-pub(super) fn billed_from_wire(billed: &wire::BilledRoot) -> Result<BilledRoot, String> {
-    Ok(BilledRoot {
-        root: account(&billed.root)?,
-        cycle: cycle(billed.cycle)?,
-        bills: billed.bills.iter().map(bill_from_wire).collect::<Result<_, _>>()?,
-        postings: billed.postings.iter().map(posting_from_wire).collect::<Result<_, _>>()?,
-        run: Some(billed.run).filter(|index| *index > 0),
-        archive: some_hash(&billed.archive)?,
-        failure: billed.failure.clone(),
-        payables: billed.payables.iter().map(|own| money_from_wire(own)).collect::<Result<_, _>>()?,
-        sales: sales_from_wire(&billed.sales)?,
-        unpriced: billed.unpriced,
-        taxed_at_zero: billed.taxed_at_zero.clone(),
-    })
-}
-
-pub(super) fn cause_to_wire(cause: &Cause) -> wire::Cause {
+pub(in crate::machine) fn cause_to_wire(cause: &Cause) -> wire::Cause {
     let kind = |kind| wire::Cause { kind, ..wire::Cause::default() };
     match cause {
         Cause::Asked => kind(1),
@@ -197,7 +165,7 @@ fn line_from_wire(line: &wire_causes::OneOffLine) -> Result<OneOffLine, String> 
     })
 }
 
-pub(super) fn cause_from_wire(cause: &wire::Cause) -> Result<Cause, String> {
+pub(in crate::machine) fn cause_from_wire(cause: &wire::Cause) -> Result<Cause, String> {
     Ok(match cause.kind {
         1 => Cause::Asked,
         2 => Cause::Late,
@@ -239,17 +207,17 @@ pub(super) fn cause_from_wire(cause: &wire::Cause) -> Result<Cause, String> {
     })
 }
 
-pub(super) fn money_to_wire(amount: Money) -> Vec<u8> {
+pub(in crate::machine) fn money_to_wire(amount: Money) -> Vec<u8> {
     amount.0.to_le_bytes().to_vec()
 }
 
-pub(super) fn money_from_wire(bytes: &[u8]) -> Result<Money, String> {
+pub(in crate::machine) fn money_from_wire(bytes: &[u8]) -> Result<Money, String> {
     let amount = bytes.try_into().map_err(|_| format!("an amount has {} bytes instead of 16", bytes.len()))?;
     Ok(Money(i128::from_le_bytes(amount)))
 }
 
 /// Empty bytes are none.
-pub(super) fn some_hash(bytes: &[u8]) -> Result<Option<Hash>, String> {
+pub(in crate::machine) fn some_hash(bytes: &[u8]) -> Result<Option<Hash>, String> {
     Some(bytes).filter(|bytes| !bytes.is_empty()).map(hash).transpose()
 }
 
@@ -273,7 +241,7 @@ pub(in crate::machine) fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
-pub(super) fn inputs_to_wire(inputs: &Inputs) -> wire::Inputs {
+pub(in crate::machine) fn inputs_to_wire(inputs: &Inputs) -> wire::Inputs {
     let contract = inputs.contract.as_ref();
     wire::Inputs {
         catalogue_version: inputs.catalogue_version,
@@ -288,7 +256,7 @@ pub(super) fn inputs_to_wire(inputs: &Inputs) -> wire::Inputs {
     }
 }
 
-pub(super) fn inputs_from_wire(inputs: Option<&wire::Inputs>) -> Result<Inputs, String> {
+pub(in crate::machine) fn inputs_from_wire(inputs: Option<&wire::Inputs>) -> Result<Inputs, String> {
     let inputs = inputs.ok_or("the catalogue and contract versions of a cycle are missing")?;
     let contract = match inputs.contract_version {
         0 => None,
@@ -308,10 +276,12 @@ pub(super) fn inputs_from_wire(inputs: Option<&wire::Inputs>) -> Result<Inputs, 
     })
 }
 
-pub(super) fn balance_to_wire((key, amount): (&BalanceKey, &Money)) -> wire::Posting {
+pub(in crate::machine) fn balance_to_wire((key, amount): (&BalanceKey, &Money)) -> wire::Posting {
     wire::Posting { balance: key.to_string(), amount: money_to_wire(*amount) }
 }
 
-pub(super) fn balances_from_wire(balances: &[wire::Posting]) -> Result<BTreeMap<BalanceKey, Money>, String> {
+pub(in crate::machine) fn balances_from_wire(
+    balances: &[wire::Posting],
+) -> Result<BTreeMap<BalanceKey, Money>, String> {
     balances.iter().map(|own| posting_from_wire(own).map(|own| (own.balance, own.amount))).collect()
 }

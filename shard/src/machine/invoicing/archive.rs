@@ -8,7 +8,6 @@ use prost::Message;
 use smallvec::SmallVec;
 
 use super::fold_source::FoldCounter;
-use super::known_dimensions::KnownDimensions;
 use crate::base::formats;
 use crate::base::id::AccountId;
 use crate::base::refusal::{Reason, Refusal};
@@ -24,7 +23,7 @@ use crate::pricing::catalogue::{Catalogue, MeterIndex};
 use crate::pricing::document::Aggregation;
 use crate::usage::counter::SideCell;
 use crate::usage::observation::{Entry, Join, Observation, ObservationKey, entries_of, joined};
-use crate::usage::series::{Dimensions, SeriesKey};
+use crate::usage::series::SeriesKey;
 
 /// First field of an archive.
 pub const ARCHIVE_FORMAT: u32 = formats::ARCHIVE.newest;
@@ -176,7 +175,6 @@ fn pack(
 }
 
 /// A series of an archive.
-#[derive(Clone)]
 struct ArchivedCounters {
     key: SeriesKey,
     meter: MeterIndex,
@@ -186,20 +184,12 @@ struct ArchivedCounters {
     join: Join,
 }
 
-/// Makes the dimensions of a series.
-type ReadDimensions<'a> = &'a mut dyn FnMut(&wire_state::Dimensions) -> Arc<Dimensions>;
-
-fn unshared(wire: &wire_state::Dimensions) -> Arc<Dimensions> {
-    Arc::new(snapshot_rows::dimensions_from_wire(wire))
-}
-
-fn unpack(
-    series: &wire_state::ArchivedSeries,
-    catalogue: &Catalogue,
-    read: ReadDimensions<'_>,
-) -> Result<ArchivedCounters, String> {
+fn unpack(series: &wire_state::ArchivedSeries, catalogue: &Catalogue) -> Result<ArchivedCounters, String> {
     let dimensions = series.dimensions.as_ref().ok_or("a series has no dimensions")?;
-    let key = SeriesKey { account: wire_values::account(&series.account)?, dimensions: read(dimensions) };
+    let key = SeriesKey {
+        account: wire_values::account(&series.account)?,
+        dimensions: Arc::new(snapshot_rows::dimensions_from_wire(dimensions)),
+    };
     let index = catalogue.meter_by_id(&series.meter);
     let index = index.ok_or_else(|| format!("meter {} is not in the catalogue", series.meter))?;
     let meter = catalogue.meter(index);
@@ -217,7 +207,7 @@ fn unpack(
 pub fn read_archive(bytes: &[u8], catalogue: &Catalogue) -> Result<Vec<FoldCounter>, String> {
     let mut counters = Vec::new();
     for series in &decode(bytes)?.series {
-        unpack(series, catalogue, &mut unshared)?.add_to(&mut counters);
+        unpack(series, catalogue)?.add_to(&mut counters);
     }
     Ok(counters)
 }
@@ -227,18 +217,7 @@ pub(in crate::machine) fn read_series<'s>(
     series: impl Iterator<Item = &'s wire_state::ArchivedSeries>,
     catalogue: &Catalogue,
 ) -> Result<Vec<FoldCounter>, String> {
-    Ok(counters_of(join_all(Vec::new(), series, catalogue, &mut unshared)?))
-}
-
-/// The counters of an archive's series without and with their late usage.
-pub(in crate::machine) fn read_without_and_with(
-    (on_time, late): (&[wire_state::ArchivedSeries], &[wire_state::ArchivedSeries]),
-    catalogue: &Catalogue,
-    known: &mut KnownDimensions,
-) -> Result<(Vec<FoldCounter>, Vec<FoldCounter>), String> {
-    let on_time = join_all(Vec::new(), on_time.iter(), catalogue, &mut |wire| known.of(wire))?;
-    let all = join_all(on_time.clone(), late.iter(), catalogue, &mut |wire| known.of(wire))?;
-    Ok((counters_of(on_time), counters_of(all)))
+    Ok(counters_of(join_all(series, catalogue)?))
 }
 
 fn counters_of(all: Vec<ArchivedCounters>) -> Vec<FoldCounter> {
@@ -270,16 +249,14 @@ impl ArchivedCounters {
     }
 }
 
-/// Each series once, in order: those of `parts`, and further ones.
+/// Each series once, in order.
 fn join_all<'s>(
-    mut parts: Vec<ArchivedCounters>,
     series: impl Iterator<Item = &'s wire_state::ArchivedSeries>,
     catalogue: &Catalogue,
-    read: ReadDimensions<'_>,
 ) -> Result<Vec<ArchivedCounters>, String> {
-    parts.reserve(series.size_hint().0);
+    let mut parts = Vec::with_capacity(series.size_hint().0);
     for own in series {
-        parts.push(unpack(own, catalogue, read)?);
+        parts.push(unpack(own, catalogue)?);
     }
     // Stable: the parts of a series are joined in the order in which they came.
     parts.sort_by(|one, other| one.key.cmp(&other.key));
@@ -300,7 +277,7 @@ pub(in crate::machine) fn with_late(
     catalogue: &Catalogue,
 ) -> Result<wire_state::Archive, String> {
     let mut whole = decode(bytes)?;
-    let all = join_all(Vec::new(), whole.series.iter().chain(late), catalogue, &mut unshared)?;
+    let all = join_all(whole.series.iter().chain(late), catalogue)?;
     let series = all.iter().map(|series| {
         pack(&series.key, catalogue.meter(series.meter).id.as_str(), &series.cells, &series.observations)
     });

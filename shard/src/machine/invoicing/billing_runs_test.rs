@@ -28,6 +28,7 @@ fn a_cycle_billed_in_parts_comes_to_the_same_as_at_once() {
     store.restart();
     assert_eq!(store.bill("2024-09"), money(&["0.5"]));
     assert_eq!(store.close("2024-09"), money(&["10"]));
+    store.recall("2024-09");
     let cycles = store.shard.state.view().cycles(&account("acme")).unwrap();
     let numbers: Vec<u64> = cycles.bills_of(cycle("2024-09")).map(|(_, bill)| bill.number).collect();
     assert_eq!((numbers, cycles.off_cycle.len(), cycles.run.is_none()), (vec![1, 2, 3], 2, true));
@@ -40,6 +41,7 @@ fn late_usage_is_billed_by_the_next_close_or_by_hand() {
     let start_run = |cause| Command::StartBillingRun { root: account("acme"), cycle: cycle("2024-09"), cause };
     store.push("2024-09", 100);
     assert_eq!(store.close("2024-09"), money(&["1"]));
+    store.recall("2024-09");
     assert_eq!(store.shard.command(start_run(Cause::Asked)), Err(Reason::CycleClosed));
 
     // Before the next close, only a request by hand bills late usage.

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeSet;
 
-use super::history::HistoryPage;
 use crate::base::hash::Hash;
 use crate::base::id::Slot;
-use crate::base::refusal::Refusal;
+use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::CycleId;
+use crate::machine::command::Effect;
 use crate::machine::query::View;
 use crate::machine::records::Block;
 use crate::usage::id_runs::{ID_RUN_SLOT, IdRun, time_of};
@@ -68,20 +68,17 @@ impl View {
     /// The cycles of which the state names anything.
     pub fn billed_cycles(&self) -> BTreeSet<CycleId> {
         let mut cycles = BTreeSet::new();
-        for (_, root) in self.slots.values().flat_map(|slot| slot.roots.not_plain()) {
-            let in_memory = || std::iter::successors(Some(root.oldest_in_memory()), |cycle| Some(cycle.next()));
-            cycles.extend(in_memory().take_while(|cycle| *cycle < root.closing().unwrap_or(root.open())));
-            let is_covered = root.summary().is_some_and(|summary| {
-                let count = (summary.newest_billed.ordinal() + 1).saturating_sub(summary.oldest_in_memory.ordinal());
-                in_memory().take(count as usize).all(|cycle| cycles.contains(&cycle))
-            });
-            if !is_covered {
-                cycles.extend(root.peek().cycles.off_cycle.iter().map(|bills| bills.run.cycle));
+        for customer in self.slots.values().flat_map(|slot| slot.roots.iter()) {
+            let in_memory = || std::iter::successors(Some(customer.oldest_in_memory()), |cycle| Some(cycle.next()));
+            cycles.extend(in_memory().take_while(|cycle| *cycle < customer.closing().unwrap_or(customer.open())));
+            let mut billed = in_memory().take_while(|cycle| *cycle <= customer.newest_billed());
+            if !billed.all(|cycle| cycles.contains(&cycle)) {
+                cycles.extend(customer.cycles().off_cycle.iter().map(|bills| bills.run.cycle));
             }
         }
         cycles
             .into_iter()
-            .chain(self.slots.values().flat_map(|slot| slot.pages.iter().map(|(cycle, _)| *cycle)))
+            .chain(self.slots.values().flat_map(|slot| slot.pages.iter().map(|page| page.cycle)))
             .chain(self.slots.values().flat_map(|slot| slot.books.contents().map(|(cycle, _)| cycle)))
             .chain(self.id_run_contents().map(|id| id.cycle))
             .collect()
@@ -95,20 +92,24 @@ impl View {
         self.id_runs.runs.iter().chain(carried).map(ContentId::of_id_run).chain(blocks)
     }
 
-    /// The pages of history that a cycle has.
+    /// The pages of a cycle that the state itself names. An index among them names more.
     pub fn pages_of(&self, cycle: CycleId) -> Vec<ContentId> {
-        let slots = self.slots.values();
-        slots.flat_map(|own| own.pages_of(cycle).map(|hash| ContentId { cycle, slot: own.slot, hash })).collect()
+        let pages = self.slots.values().flat_map(|data| data.pages.iter().map(|page| (data.slot, page)));
+        pages
+            .filter(|(_, page)| page.cycle == cycle)
+            .map(|(slot, page)| ContentId { cycle, slot, hash: page.hash })
+            .collect()
     }
 
-    /// What the state itself names of a cycle, each once and in order. Its pages name more: [`named_by_page`].
+    /// What the state itself names of a cycle, each once and in order. Its pages name more.
     pub fn contents_of(&self, cycle: CycleId) -> Vec<ContentId> {
         let mut contents = self.pages_of(cycle);
         for slot in self.slots.values() {
-            let billed = slot.roots.not_plain().filter(|(_, root)| {
-                root.summary().is_none_or(|summary| (summary.oldest_in_memory..=summary.newest_billed).contains(&cycle))
-            });
-            let named = billed.flat_map(|(_, root)| Vec::from_iter(root.peek().cycles.contents_of(cycle)));
+            let billed = slot
+                .roots
+                .iter()
+                .filter(|customer| (customer.oldest_in_memory()..=customer.newest_billed()).contains(&cycle));
+            let named = billed.flat_map(|customer| Vec::from_iter(customer.cycles().contents_of(cycle)));
             let of_books = slot.books.contents().filter(|own| own.0 == cycle).map(|(_, hash)| hash);
             contents.extend(named.chain(of_books).map(|hash| ContentId { cycle, slot: slot.slot, hash }));
         }
@@ -124,13 +125,15 @@ impl View {
     }
 }
 
-/// The bills and archives that a page of history names.
-///
-/// # Errors
-/// A newer program wrote the page.
-pub fn named_by_page(page: &ContentId, bytes: &[u8]) -> Result<Vec<ContentId>, Refusal> {
-    let hashes = HistoryPage::read(bytes)?.contents(page.cycle)?;
-    Ok(hashes.into_iter().map(|hash| ContentId { hash, ..*page }).collect())
+/// Hands a content to the node, and answers its hash.
+pub(in crate::machine) fn emit(slot: Slot, cycle: CycleId, bytes: Vec<u8>, effects: &mut Vec<Effect>) -> Hash {
+    let hash = *blake3::hash(&bytes).as_bytes();
+    effects.push(Effect::ContentMade { slot, cycle, hash, bytes });
+    hash
+}
+
+pub(in crate::machine) fn unreadable(why: impl std::fmt::Display) -> Refusal {
+    Refusal::new(Reason::InvalidDocument, format!("an archived cycle cannot be read: {why}"))
 }
 
 #[cfg(test)]

@@ -11,16 +11,17 @@ use crate::base::time::CycleId;
 use crate::contract::terms::Contract;
 use crate::machine::customers::contract_version::ContractVersion;
 use crate::machine::customers::cycle_address::CycleAddress;
-use crate::machine::customers::root_row::RootRow;
+use crate::machine::record::root_row::RootRow;
 use crate::pricing::catalogue::Catalogue;
 
 /// A customer's contract version and the shared terms of its catalogue, before they are merged.
+#[derive(Clone, Copy)]
 pub struct CycleTerms<'a> {
-    pub(super) row: &'a RootRow,
-    pub(super) cycle: CycleId,
-    pub(super) version: Option<&'a ContractVersion>,
-    pub(super) address: &'a CycleAddress,
-    pub(super) catalogue: &'a Catalogue,
+    pub(in crate::machine) row: &'a RootRow,
+    pub(in crate::machine) cycle: CycleId,
+    pub(in crate::machine) version: Option<&'a ContractVersion>,
+    pub(in crate::machine) address: &'a CycleAddress,
+    pub(in crate::machine) catalogue: &'a Catalogue,
 }
 
 impl CycleTerms<'_> {

@@ -1,11 +1,14 @@
 //! The steps of a close, as commands: cut, then billed. The rules are those of `billing::cycle`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::archiving::Close;
+use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Slot};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::billing_run::BillingRunResult;
 use crate::billing::invoicing::cycle::{
@@ -22,6 +25,22 @@ use crate::machine::state::{LiveSlot, SlotData, State, unknown_root};
 use crate::pricing::document::LevelRecords;
 
 impl State {
+    /// A rejection or an internal error concerns only its own customer.
+    pub(in crate::machine) fn cut_due(
+        &mut self,
+        cuts: &[(AccountId, CycleId)],
+        manual: bool,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Done, Refusal> {
+        let mut cut = |(root, cycle): &(AccountId, CycleId)| {
+            self.part(|_| vec![root.clone()], |state| state.cut(root, *cycle, manual, effects))
+        };
+        match cuts {
+            [only] => cut(only),
+            _ => Ok(Done::Cuts((0..).zip(cuts).filter_map(|(at, next)| Some((at, cut(next).err()?))).collect())),
+        }
+    }
+
     /// Cuts a cycle and fixes its inputs.
     pub(in crate::machine) fn cut(
         &mut self,
@@ -31,10 +50,11 @@ impl State {
         effects: &mut Vec<Effect>,
     ) -> Result<Done, Refusal> {
         let (index, stamp, pending) = (self.index, self.stamp, self.pending.clone());
-        self.root_mut(root)?;
-        let inputs = self.inputs_of(root, cycle)?;
         let (live, number) = self.root_mut(root)?;
+        let slot = usize::from(live.data.slot.0);
+        let live = self.slots[slot].as_mut().expect("the customer was found in it");
         let row = live.row_mut(number);
+        let inputs = row.inputs_at(cycle, (&self.catalogues, &|hash| self.compiled.get(hash).cloned()), self.machine);
         if row.cycles.is_stored(cycle) {
             return Ok(Done::Unchanged);
         }
@@ -43,15 +63,13 @@ impl State {
         let (close, grace) = (row.hierarchy.close, row.hierarchy.grace);
         let step =
             Arc::make_mut(&mut row.cycles).cut(cycle, &CutRequest { index, stamp, manual, close, grace }, inputs)?;
-        live.opens[number as usize] = live.data.roots[number].open_ordinal();
         if step.changed {
             effects.push(Effect::CycleCut { slot: live.data.slot, root: root.clone(), cycle });
         }
         Ok(Done::Cut { index: step.now.index, at: step.now.at, ended_grace: step.now.ended_grace })
     }
 
-    /// Records what a majority agrees on: all of it, or nothing. The counters of cycles that are closed with it leave
-    /// memory.
+    /// Records what a majority agrees on: all of it, or nothing. The cycles that are closed with it leave memory.
     pub(in crate::machine) fn billed(
         &mut self,
         slot: Slot,
@@ -69,15 +87,20 @@ impl State {
         };
         let rules = NumberRules { catalogues: &self.catalogues, compiled: &self.compiled };
         let mut numbers = live.data.numbers.clone();
-        let mut next = Vec::with_capacity(roots.len());
+        let (mut next, mut closes, archives) = (BTreeMap::new(), Vec::new(), supports(self.machine, Feature::OneClose));
         let (mut changed, mut closed, mut new_bills, mut unpriced) = (false, Vec::new(), Vec::new(), Vec::new());
         for billed in roots {
             let number = live.data.root_number(&billed.root)?;
-            let row = live.data.roots[number].exception().ok_or_else(|| not_cut_alone(billed))?;
-            row.check_not_halted()?;
+            if live.data.roots.is_in_cohort(number) {
+                return Err(not_cut_alone(billed));
+            }
+            live.data.roots[number].check_not_halted()?;
             // A root may be here with several cycles: each step builds on the one before.
-            let earlier = next.iter().rev().find(|(other, _)| *other == number).map(|(_, cycles)| cycles);
-            let mut cycles = Arc::clone(earlier.unwrap_or(&row.cycles));
+            let mut cycles = next.get(&number).cloned().unwrap_or_else(|| live.data.roots[number].cycles());
+            let is_in_page = archives && billed.run.is_none() && billed.archive.is_none();
+            if archives && is_repeated(&cycles, billed, is_in_page) {
+                continue;
+            }
             let BilledRoot { cycle, bills, postings, archive, .. } = billed;
             let now = Arc::make_mut(&mut cycles);
             if let Some(reason) = &billed.failure {
@@ -86,12 +109,12 @@ impl State {
                     effects.push(Effect::CycleUnbillable { root, cycle: *cycle, reason });
                     changed = true;
                 }
-                next.push((number, cycles));
+                next.insert(number, cycles);
                 continue;
             }
-            if billed.payables.len() != bills.len() {
+            if billed.payables.len() != bills.len() || is_in_page && billed.bodies.len() != bills.len() {
                 let detail = format!(
-                    "the bills for cycle {cycle} of customer '{}' were submitted without their payable amounts",
+                    "the bills for cycle {cycle} of customer '{}' were submitted without their amounts or bodies",
                     billed.root
                 );
                 return Err(Refusal::new(Reason::InvalidDocument, detail));
@@ -102,19 +125,22 @@ impl State {
                     now.finish_run(&result, stamp)?
                 }
                 None => {
-                    let archive = archive.ok_or_else(|| without_archive(billed))?;
+                    let archive = archive.or(is_in_page.then(Hash::default)).ok_or_else(|| without_archive(billed))?;
                     now.billed(&CycleBills { cycle: *cycle, bills, postings, archive }, stamp)?
                 }
             };
             if is_new {
                 rules.number_root((&live.data, number), billed, now, &mut numbers)?;
                 effects.push(Effect::CycleBilled { root: billed.root.clone(), cycle: *cycle });
-                new_bills.extend(newest_bills(now, number, billed));
+                match newest_bills(now, number, billed) {
+                    Some(bills) if archives && billed.run.is_none() => closes.push(Close { number, billed, bills }),
+                    bills => new_bills.extend(bills),
+                }
                 unpriced.extend(billed.unpriced.map(|series| ((number, *cycle), series)));
                 closed.extend(billed.run.is_none().then_some((number, *cycle)));
             }
             changed |= is_new;
-            next.push((number, cycles));
+            next.insert(number, cycles);
         }
 
         live.thaw();
@@ -124,8 +150,6 @@ impl State {
                 Arc::make_mut(&mut live.data.frozen).remove(&number);
             }
             live.row_mut(number).cycles = cycles;
-            live.opens[number as usize] = live.data.roots[number].open_ordinal();
-            live.due.changed(number);
         }
         let keeper = Bookkeeper {
             catalogues: &self.catalogues,
@@ -135,6 +159,7 @@ impl State {
             machine: self.machine,
         };
         new_bills.into_iter().for_each(|new| keeper.book(&mut live.data, new));
+        live.archive_closes(closes, keeper, effects);
         unpriced.into_iter().for_each(|(key, series)| _ = live.data.set_unpriced(key, series, stamp));
         for (number, cycle) in closed {
             // A month later, so that others of the slot have closed the same month by then. That does not hold for a
@@ -147,6 +172,12 @@ impl State {
         }
         Ok(if changed { Done::Changed } else { Done::Unchanged })
     }
+}
+
+/// A result that is proposed again cannot be compared with a cycle that has left memory, or that has its own archive.
+fn is_repeated(cycles: &Cycles, billed: &BilledRoot, is_in_page: bool) -> bool {
+    let is_issued = cycles.find(billed.cycle).is_some_and(|cut| cut.phase != Phase::Closing);
+    cycles.is_stored(billed.cycle) || is_in_page && is_issued
 }
 
 /// The bills that were just recorded, with their envelopes; `None` where there are none.
@@ -207,7 +238,7 @@ pub(in crate::machine) fn forget_counters(live: &mut LiveSlot, root: u32, cycle:
             let meter = &meters[usize::from(series.metrics[series.rows[number as usize].metric as usize].meter)];
             if meter.is_carried() {
                 let account = &series.members[member as usize].account;
-                let entry = roots[root].own_hierarchy().and_then(|tree| tree.account(account));
+                let entry = roots[root].account(account);
                 let calendar = roots[root].calendar();
                 let since =
                     entry.map_or(Timestamp(i64::MIN), |entry| entry.latest_since(calendar.instants(cycle).until));

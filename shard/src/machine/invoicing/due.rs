@@ -18,6 +18,7 @@ use crate::base::time::{CycleId, DAY, HOUR, MINUTE, Timestamp};
 use crate::billing::invoicing::billing_run::Plan;
 use crate::billing::invoicing::cycle::newest_counting;
 use crate::billing::invoicing::kind::Cause;
+use crate::machine::record::standings::CycleStanding;
 use crate::machine::state::{CatalogueVersion, LiveSlot, RootRow, SlotData, State, governing};
 use crate::placement::{SLOTS, slot_of};
 use crate::pricing::catalogue::Catalogue;
@@ -27,13 +28,13 @@ use crate::pricing::catalogue::Catalogue;
 pub enum DueStep {
     /// Its grace is over and nobody has to be asked.
     Cut,
-    /// The same, of an imported customer that becomes plain again first and is then cut with its slot.
+    /// Before machine version 4: the same, of an imported customer that becomes plain again and is cut with its slot.
     Compact,
     /// Cut, or in a billing run since an entry: fold and agree.
     Bill { run: Option<u64> },
     /// Bills are made outside the close: start a billing run.
     BillingRun(Cause),
-    /// It is old: move it out of memory.
+    /// Before machine version 4: it is old, so move it out of memory.
     Store,
     /// It is stored and has to be corrected: bring it back first.
     Recall,
@@ -193,19 +194,14 @@ impl LiveSlot {
             if due.len() >= max {
                 return root;
             }
-            // A command that changed nothing left it plain.
+            // A customer that has just changed must not wait behind a large close.
             let customer = &data.roots[root];
-            if customer.plain().is_some() {
-                *time = NEVER;
-                continue;
+            match budget.as_mut().filter(|_| *time != NOW && !customer.is_busy()) {
+                Some(0) => continue,
+                Some(left) => *left -= 1,
+                None => {}
             }
-            match (customer.summary(), &mut *budget) {
-                (Some(_), Some(0)) => continue,
-                (Some(_), Some(left)) => *left -= 1,
-                _ => {}
-            }
-            // A customer whose time has come is about to change. Others are only checked, as all are after a restart.
-            let row = &*if *time == NOW { customer.peek() } else { customer.row() };
+            let row = &*customer.row();
             let has_threshold =
                 row.hierarchy.interim.spend.is_some() || row.contracts.iter().any(|own| own.automatic.top_ups);
             match has_threshold && !row.cycles.has_ended() {
@@ -214,7 +210,8 @@ impl LiveSlot {
             };
             let is_billing = row.cycles.closing().is_some() || row.cycles.run.is_some();
             let (plan, next_purchase) = if is_billing { (row.plan(now), NEVER) } else { catalogues.plan_of(row, now) };
-            let billing = row.due(plan, now);
+            let is_taken = |step: &DueStep| *step != DueStep::Store || !supports(machine, Feature::OneClose);
+            let billing = row.due(plan, now).filter(|(_, step)| is_taken(step));
             let next_event = (billing.is_none() && supports(machine, Feature::CustomerChanges))
                 .then(|| row.subscription_events_due(now, &|cycle| catalogues.of(row, cycle)))
                 .flatten()
@@ -225,11 +222,8 @@ impl LiveSlot {
                     row.next_due(now).min(next_event).min(if row.cycles.has_ended() { NEVER } else { next_purchase });
                 continue;
             };
-            let step = if step == DueStep::Cut && data.can_compact(customer, cycle, machine) {
-                DueStep::Compact
-            } else {
-                step
-            };
+            let step =
+                if step == DueStep::Cut && data.can_compact(root, cycle, machine) { DueStep::Compact } else { step };
             if matches!(step, DueStep::Bill { .. }) {
                 (*time, known.has_folds) = (FOLDING, true);
             }
@@ -259,13 +253,13 @@ impl State {
         if let Some(live) = &mut self.slots[usize::from(slot_of(root.as_str()).0)]
             && let Some(number) = live.data.roots.number_of(root)
         {
-            live.due.changed(number);
+            live.due.update(&live.data.roots, number);
         }
     }
 
     /// Has the next check look at all customers again, because a new catalogue version can move their purchases.
     pub(in crate::machine) fn reschedule(&mut self) {
-        self.slots.iter_mut().flatten().for_each(|live| live.due.all_changed());
+        self.slots.iter_unedited().for_each(|live| live.due.all_changed());
     }
 
     fn list_due(&mut self, look: Look) -> Vec<Due> {
@@ -275,22 +269,63 @@ impl State {
         let rest = (first + 1..SLOTS).chain(0..first).map(|slot| (slot, (0, u32::MAX)));
         let parts = [(first, (begin, u32::MAX))].into_iter().chain(rest).chain([(first, (0, begin))]);
         for (slot, part) in parts {
-            let Some(live) = self.slots[usize::from(slot)].as_mut() else { continue };
-            let has_any = live.due.earliest <= look.now || look.with_folding && live.due.has_folds;
-            if !has_any || self.migrations.leaving.contains_key(&slot) {
+            let has_any = |live: &LiveSlot| live.due.earliest <= look.now || look.with_folding && live.due.has_folds;
+            if !self.slots[usize::from(slot)].as_deref().is_some_and(has_any)
+                || self.migrations.leaving.contains_key(&slot)
+            {
                 continue;
             }
-            let end = live.due(
-                part,
-                (look, Catalogues(&self.catalogues, &self.compiled)),
-                (&mut due, &mut self.packing.budget),
-            );
+            let live = self.slots[usize::from(slot)].as_mut().expect("it has due work");
+            let end =
+                live.due(part, (look, Catalogues(&self.catalogues, &self.compiled)), (&mut due, &mut self.due_budget));
             if due.len() >= look.max {
                 self.due_from = (slot, end);
                 break;
             }
         }
+        self.list_quiet_cuts(look, &mut due);
         due
+    }
+
+    /// Adds the cutoffs of quiet customers. The next look begins with the following slot, so that cutoffs which are
+    /// rejected hold up no others.
+    fn list_quiet_cuts(&mut self, Look { now, max, .. }: Look, due: &mut Vec<Due>) {
+        let listed = due.len();
+        let end = max.min(self.due_budget.map_or(max, |budget| listed + budget));
+        for slot in (self.cuts_from..SLOTS).chain(0..self.cuts_from) {
+            let Some(SlotData { slot, roots, .. }) = self.slots[usize::from(slot)].as_ref().map(|live| &live.data)
+            else {
+                continue;
+            };
+            if due.len() >= end {
+                break;
+            }
+            if roots.cohorts.is_none() && roots.standings().has_due_cut(now) && self.check_owned(*slot).is_ok() {
+                let quiet = roots.iter().filter(|customer| customer.is_quiet());
+                let ripe =
+                    quiet.filter(|customer| CycleStanding::of(customer).quiet_until <= now).take(end - due.len());
+                let step = DueStep::Cut;
+                due.extend(ripe.map(|next| Due {
+                    slot: *slot,
+                    root: next.name().clone(),
+                    cycle: next.open(),
+                    step: step.clone(),
+                }));
+                self.cuts_from = (slot.0 + 1) % SLOTS;
+            }
+        }
+        self.due_budget.iter_mut().for_each(|budget| *budget -= due.len() - listed);
+    }
+
+    /// Lets the next checks for due work take up only `max` idle customers. Returns the rest of the previous limit.
+    #[doc(hidden)]
+    pub fn limit_due_work(&mut self, max: Option<usize>) -> Option<usize> {
+        std::mem::replace(&mut self.due_budget, max)
+    }
+
+    /// The number of customers whose close is in progress.
+    pub fn closing_customers(&self) -> usize {
+        self.slots.iter().flatten().map(|live| live.data.roots.standings().closing as usize).sum()
     }
 
     /// The hierarchies whose open cycle may have come to a threshold since they were last handed out: once a minute at
@@ -303,14 +338,13 @@ impl State {
     pub fn spend_checks(&mut self, now: Timestamp) -> SpendChecks {
         let mut checks = SpendChecks::default();
         // A limited check takes the slots that have waited longest.
-        let mut slots =
-            Vec::from_iter(self.slots.iter_mut().flatten().filter(|live| !live.due.with_threshold.is_empty()));
+        let mut slots = Vec::from_iter(self.slots.iter_unedited().filter(|live| !live.due.with_threshold.is_empty()));
         slots.sort_by_key(|live| live.due.thresholds_at);
         for live in slots {
             let (data, known) = (&live.data, &mut live.due);
             // A clock that was set back must not put the next look off for long.
             let is_soon = (known.thresholds_at.0..known.thresholds_at.0.saturating_add(MINUTE)).contains(&now.0);
-            let has_room = self.packing.budget.is_none_or(|max| checks.top_ups.len() + checks.thresholds.len() < max);
+            let has_room = self.due_budget.is_none_or(|max| checks.top_ups.len() + checks.thresholds.len() < max);
             let is_due = known.is_written && !is_soon && has_room;
             if !is_due || self.migrations.leaving.contains_key(&data.slot.0) {
                 continue;
@@ -318,12 +352,12 @@ impl State {
             (known.thresholds_at, known.is_written) = (now, false);
             for (root, checked) in &mut known.with_threshold {
                 let (customer, activity) = (&data.roots[*root], data.activity(*root, now));
-                if customer.settings().is_some_and(|hierarchy| hierarchy.interim.spend.is_some()) {
+                if customer.settings().interim.spend.is_some() {
                     let catalogues = Catalogues(&self.catalogues, &self.compiled);
-                    checks.thresholds.extend(customer.peek().threshold(data.slot, catalogues, now));
+                    checks.thresholds.extend(customer.row().threshold(data.slot, catalogues, now));
                 }
                 if std::mem::replace(checked, activity) != activity {
-                    checks.top_ups.extend(customer.peek().top_up_check(now));
+                    checks.top_ups.extend(customer.row().top_up_check(now));
                 }
             }
         }

@@ -12,11 +12,13 @@ use crate::base::time::{CycleId, Timestamp};
 use crate::billing::annual::year_terms::YearTerms;
 use crate::billing::body::bill::{BillBody, postings};
 use crate::billing::body::codec::{body_hash, encode};
+use crate::billing::fold::fold;
 use crate::billing::input::{Counter, FoldError, FoldInput};
+use crate::billing::invoicing::cycle::Cycles;
 use crate::billing::invoicing::cycle::{BillHash, post};
 use crate::billing::invoicing::difference::after;
 use crate::billing::invoicing::kind::{Cause, Kind, Void};
-use crate::billing::invoicing::run_documents::RatingRun;
+use crate::billing::invoicing::run_documents::{Fold, RatingRun};
 use crate::billing::invoicing::stated_order::check_stated_order;
 use crate::billing::invoicing::top_up::top_up_invoices;
 use crate::billing::invoicing::undecided_tax::check_tax_addresses;
@@ -71,6 +73,8 @@ pub struct FoldSource {
     pub year_terms: Vec<YearTerms>,
     /// The bills that the cycle has so far, oldest first, then its refunds: what is billed is the difference to them.
     pub earlier: Vec<BillHash>,
+    /// What those bills drew, if [`FoldSource::narrow_to_balances`] has left them out.
+    pub drawn: BTreeMap<BalanceKey, Money>,
     /// What is made.
     pub kind: Kind,
     /// Of purchases: those that were made by then.
@@ -116,6 +120,20 @@ impl FoldSource {
             || prices.any(|price| price.period == PoolPeriod::ContractYear)
     }
 
+    /// Leaves in `earlier` only the bills that balances depend on, which is usually none.
+    #[doc(hidden)]
+    pub fn narrow_to_balances(&mut self, cycles: &Cycles) {
+        let (contract, calendar) = (self.contract.as_ref(), &self.hierarchy.calendar);
+        let is_converted = |bill: &BillHash| {
+            bill.currency != self.catalogue.currency
+                || contract.is_some_and(|rated| rated.contract.exchange(&bill.payer, self.cycle, calendar).is_some())
+        };
+        match cycles.recorded_draws(self.cycle).filter(|_| !self.earlier.iter().any(is_converted)) {
+            Some(drawn) => (self.earlier, self.drawn) = (Vec::new(), drawn),
+            None => self.earlier = cycles.balance_documents(self.cycle).map(|(_, bill)| bill.content()).collect(),
+        }
+    }
+
     /// Whether authorizations depend on the customer's balances.
     #[doc(hidden)]
     pub fn has_unfunded_cap(&self, now: Timestamp) -> bool {
@@ -143,14 +161,14 @@ impl FoldSource {
     /// The bills of the source: the one function behind estimates, closes, interim bills and corrections. `earlier`:
     /// the bodies of [`FoldSource::earlier`], in any order; a payer to whom nothing new is billed has no bill.
     pub fn bills(&self, earlier: &[BillBody]) -> Result<Vec<BillBody>, FoldError> {
-        self.rate(earlier, None).map(|own| own.bodies)
+        self.rate(earlier, None, &mut fold).map(|own| own.bodies)
     }
 
     /// The same for bills that replace some `voided` documents, without the credit notes that are issued with them.
     #[doc(hidden)]
     pub fn bills_replacing(&self, earlier: &[BillBody], voided: &[BillBody]) -> Result<Vec<BillBody>, FoldError> {
         let void = voided.first().map(|bill| Void::new(bill.payer.clone(), 0, String::new()));
-        let documents = self.rate(earlier, void.as_ref().map(|void| (void, voided)))?;
+        let documents = self.rate(earlier, void.as_ref().map(|void| (void, voided)), &mut fold)?;
         Ok(documents.bodies.into_iter().filter(|body| body.refund.is_none()).collect())
     }
 
@@ -161,6 +179,15 @@ impl FoldSource {
         earlier: &[BillBody],
         voided: &[BillBody],
     ) -> Result<RunDocuments, String> {
+        self.documents_with(cause, (earlier, voided), &mut fold)
+    }
+
+    pub(super) fn documents_with(
+        &self,
+        cause: Option<&Cause>,
+        (earlier, voided): (&[BillBody], &[BillBody]),
+        fold: Fold<'_>,
+    ) -> Result<RunDocuments, String> {
         let mut documents = RunDocuments::default();
         if cause.is_none() {
             check_stated_order(self.input()).map_err(|error| error.to_string())?;
@@ -169,7 +196,7 @@ impl FoldSource {
             documents.bodies = self.top_up_invoices(earlier).map_err(|error| error.to_string())?;
         } else if cause.is_none_or(Cause::rates_cycle) {
             let void = if let Some(Cause::Void(void)) = cause { Some((void, voided)) } else { None };
-            documents = self.rate(earlier, void).map_err(|error| error.to_string())?;
+            documents = self.rate(earlier, void, fold).map_err(|error| error.to_string())?;
         }
         match cause {
             Some(Cause::OneOff(one_off)) => documents.bodies.push(one_off.invoice(&self.input())?),
@@ -195,14 +222,19 @@ impl FoldSource {
         top_up_invoices(&after(self.input(), earlier), &hashes)
     }
 
-    fn rate(&self, earlier: &[BillBody], void: Option<(&Void, &[BillBody])>) -> Result<RunDocuments, FoldError> {
+    fn rate(
+        &self,
+        earlier: &[BillBody],
+        void: Option<(&Void, &[BillBody])>,
+        fold: Fold<'_>,
+    ) -> Result<RunDocuments, FoldError> {
         let run = RatingRun {
             kind: self.kind,
             earlier,
             void,
             credit_rules: Rules::of(self.credit_rules.unwrap_or(self.machine)),
         };
-        let (mut bodies, unpriced) = run.documents(self.input())?;
+        let (mut bodies, unpriced) = run.documents(self.input(), fold)?;
         bodies.retain(|body| self.least.is_none_or(|least| body.total >= least));
         let has_all_usage = matches!(self.kind, Kind::Anniversary | Kind::Correction | Kind::Reissue);
         Ok(RunDocuments {

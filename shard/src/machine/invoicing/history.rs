@@ -1,6 +1,6 @@
 //! Pages of history: the records of one cycle that hierarchies of one slot stored together. A slot names its pages by
-//! hash, and each page names the bills and archives of its records. So a closed month costs a slot one hash, however
-//! many customers it has. Pages lie beside the bills; the rules are those of `billing::history`.
+//! hash, and each page holds or names the bills and archives of its records.
+//! Pages lie beside the bills; the rules are those of `billing::history`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,12 +8,14 @@ use std::sync::Arc;
 use prost::Message;
 
 use super::archive::archive;
+use super::contents::{ContentId, emit, unreadable};
 use super::fold_source::NoSource;
 use crate::base::hash::Hash;
-use crate::base::id::{AccountId, Slot};
+use crate::base::id::AccountId;
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::cycle::{Cycles, Phase};
+use crate::base::time::CycleId;
+use crate::billing::invoicing::cycle::{Cycles, IssuedBill, Phase};
+use crate::billing::invoicing::history::CLOSING_RECORD;
 use crate::billing::invoicing::kind::Kind;
 use crate::books::day::Day;
 use crate::books::notify::event::{Event, EventKind};
@@ -21,14 +23,14 @@ use crate::books::notify::feed::FeedEntry;
 use crate::books::storage::page::StoredPayments;
 use crate::books::storage::payer_table::PayerKey;
 use crate::machine::command::{Done, Effect, StoredCycle};
-use crate::machine::customers::roots::Root;
 use crate::machine::encoding::snapshot_cycles::{cycles_from_wire, cycles_to_wire};
 use crate::machine::encoding::snapshot_root::{contract_from_wire, contract_to_wire};
 use crate::machine::encoding::wire_pages;
 use crate::machine::encoding::wire_state;
-use crate::machine::plain::plain_page::{PlainRow, unreadable};
-use crate::machine::plain::plain_root::PLAIN_RECORD;
+use crate::machine::pages::closed_rows::{ClosedRow, ClosedRows};
+use crate::machine::pages::page_list::{ANY_CUSTOMERS, PageSearch};
 use crate::machine::query::View;
+use crate::machine::record::customer::Customer;
 use crate::machine::state::{Blobs, ContractVersion, LiveSlot, RootRow, SlotData, State};
 
 /// A page ends with the record that takes it past this size: it is made while its shard waits, and read as a whole.
@@ -36,6 +38,12 @@ pub(in crate::machine) const PAGE_BYTES: usize = 256 << 10;
 
 /// A page, read.
 pub struct HistoryPage(wire_pages::HistoryPage);
+
+impl AsRef<wire_pages::HistoryPage> for HistoryPage {
+    fn as_ref(&self) -> &wire_pages::HistoryPage {
+        &self.0
+    }
+}
 
 impl HistoryPage {
     /// Reads a page whose hash is right. It is refused where a newer program wrote it.
@@ -50,6 +58,11 @@ impl HistoryPage {
     pub fn cycle_of(&self, root: &AccountId, blobs: &dyn Blobs) -> Result<Option<StoredCycle>, NoSource> {
         if let Some(own) = self.0.records.iter().find(|own| own.root == root.as_str()) {
             return Ok(Some(StoredCycle { record: own.record.clone(), contents: Vec::new() }));
+        }
+        if let Some(page) = &self.0.closed {
+            let rows = ClosedRows::of(page).map_err(unreadable)?;
+            let row = rows.by_name().find(|(name, _)| *name == root.as_str());
+            return Ok(row.map(|(_, row)| rows.row(row)?.stored()).transpose().map_err(unreadable)?);
         }
         self.0.plain.as_ref().map_or(Ok(None), |plain| plain.cycle_of(root.as_str(), blobs))
     }
@@ -76,27 +89,23 @@ impl HistoryPage {
         Ok(Some(stored))
     }
 
-    /// The root of each hierarchy here, with the number of bills of its close.
-    pub fn bill_counts(&self) -> Result<Vec<(String, u64)>, Refusal> {
-        let plain = self.plain_rows()?.into_iter().map(|row| Ok((row.root.name.to_owned(), row.body.is_some().into())));
-        let count = |cycles: Cycles| match cycles.cut.first().map(|cut| &cut.phase) {
-            Some(Phase::Issued { bills, .. }) => bills.len() as u64,
-            _ => 0,
+    /// The name of each customer here, with the number of bills of its close and whether those are shadow bills.
+    pub fn closes(&self) -> Result<Vec<(String, u64, bool)>, Refusal> {
+        let close = |name: &str, record: Cycles| {
+            let cut = record.cut.first().ok_or_else(|| unreadable("a record has no cycle"))?;
+            Ok((name.to_owned(), record.closing_bills(cut.cycle) as u64, cut.inputs.is_shadow))
         };
-        let others = self.0.records.iter().map(|own| Ok((own.root.clone(), count(read_record(&own.record)?))));
-        plain.chain(others).collect()
+        let mut closes = self.0.plain.as_ref().map(wire_pages::PlainPage::closes).transpose()?.unwrap_or_default();
+        closes.extend(self.of_rows(|row| close(row.name.as_str(), row.record(Hash::default()).map_err(unreadable)?))?);
+        for stored in &self.0.records {
+            closes.push(close(&stored.root, read_record(&stored.record)?)?);
+        }
+        Ok(closes)
     }
 
-    /// The roots of the hierarchies here whose close was in shadow.
-    #[doc(hidden)]
-    pub fn shadow_roots(&self) -> Result<Vec<String>, Refusal> {
-        let rows = self.plain_rows()?.into_iter().filter(|row| self.0.plain.iter().any(|page| page.is_shadow(row)));
-        let mut roots = Vec::from_iter(rows.map(|row| row.root.name.to_owned()));
-        for stored in &self.0.records {
-            let is_shadow = read_record(&stored.record)?.cut.first().is_some_and(|cut| cut.inputs.is_shadow);
-            roots.extend(is_shadow.then(|| stored.root.clone()));
-        }
-        Ok(roots)
+    /// The pages that it lists, if it is an index.
+    pub fn indexed(&self) -> impl Iterator<Item = Hash> {
+        self.0.index.iter().filter_map(|page| page.hash.as_slice().try_into().ok())
     }
 
     /// The entries of a page of the feed.
@@ -111,33 +120,42 @@ impl HistoryPage {
             .map_err(unreadable)
     }
 
-    /// The events of its plain bills, whose due days the feed has in runs.
+    /// The events of the bills that were booked with it, whose due days the feed has in runs.
     pub fn bill_events(&self, cycle: CycleId, dues: &[(u32, Option<Day>)]) -> Result<Vec<Event>, Refusal> {
-        let Some(page) = &self.0.plain else { return Ok(Vec::new()) };
+        let mut bills = self.0.plain.as_ref().map(wire_pages::PlainPage::booked_bills).transpose()?.unwrap_or_default();
+        let announced = self.of_rows(|row| {
+            Ok(row.bills.first().filter(|_| row.is_announced).map(|bill| (bill.envelope.clone(), bill.payable)))
+        })?;
+        bills.extend(announced.into_iter().flatten());
         let dues = dues.iter().flat_map(|(count, due)| std::iter::repeat_n(*due, *count as usize));
-        let event = |(row, due): (PlainRow<'_>, _)| {
-            let (currency, payer) = (page.currency_of(&row)?, Some(AccountId::new(row.root.name).map_err(unreadable)?));
-            let (number, kind) = (u64::from(row.root.bills) + 1, Kind::Anniversary.name().into());
-            let kind = EventKind::BillIssued { number, cycle, kind, payable: row.payable, currency, due };
-            Ok(Event { at: Timestamp(page.issued_at), customer: payer.clone(), payer, kind })
+        let event = |((IssuedBill { payer, number, currency, issued_at, .. }, payable), due)| {
+            let kind =
+                EventKind::BillIssued { number, cycle, kind: Kind::Anniversary.name().into(), payable, currency, due };
+            Event { at: issued_at, customer: Some(payer.clone()), payer: Some(payer), kind }
         };
-        let rows = page.all_rows()?.into_iter().filter(|row| row.body.is_some() && !page.is_shadow(row));
-        rows.zip(dues).map(event).collect()
+        Ok(bills.into_iter().zip(dues).map(event).collect())
     }
 
     /// The bills and archives that lie beside it.
     pub(in crate::machine) fn contents(&self, cycle: CycleId) -> Result<Vec<Hash>, Refusal> {
-        let stored = self.plain_rows()?.into_iter().filter(|row| row.archive.is_some());
-        let mut contents: Vec<Hash> = stored.flat_map(|row| row.body.into_iter().chain(row.archive)).collect();
-        for own in &self.0.records {
-            contents.extend(read_record(&own.record)?.contents_of(cycle));
+        let mut contents = self.0.plain.as_ref().map(wire_pages::PlainPage::contents).transpose()?.unwrap_or_default();
+        for stored in &self.0.records {
+            contents.extend(read_record(&stored.record)?.contents_of(cycle));
         }
-        contents.extend(self.0.corrections.iter().filter_map(|own| Hash::try_from(&own.body[..]).ok()));
+        self.of_rows(|row| {
+            let mut record = row.record(Hash::default()).map_err(unreadable)?;
+            record.cut[0].phase = Phase::Closing;
+            contents.extend(record.contents_of(cycle));
+            Ok(())
+        })?;
+        contents.extend(self.0.corrections.iter().filter_map(|row| Hash::try_from(&row.body[..]).ok()));
         Ok(contents)
     }
 
-    fn plain_rows(&self) -> Result<Vec<PlainRow<'_>>, Refusal> {
-        self.0.plain.as_ref().map_or(Ok(Vec::new()), |plain| plain.all_rows())
+    fn of_rows<T>(&self, read: impl FnMut(ClosedRow<'_>) -> Result<T, Refusal>) -> Result<Vec<T>, Refusal> {
+        let Some(page) = &self.0.closed else { return Ok(Vec::new()) };
+        let rows = ClosedRows::of(page).map_err(unreadable)?;
+        rows.all().map_err(unreadable)?.into_iter().map(read).collect()
     }
 }
 
@@ -155,6 +173,22 @@ impl Cycles {
     }
 }
 
+/// What a page of history names.
+pub struct NamedByPage {
+    /// Bills and archives.
+    pub contents: Vec<ContentId>,
+    /// The pages that an index lists.
+    pub pages: Vec<ContentId>,
+}
+
+/// # Errors
+/// A newer program wrote the page.
+pub fn named_by_page(id: &ContentId, bytes: &[u8]) -> Result<NamedByPage, Refusal> {
+    let (page, beside) = (HistoryPage::read(bytes)?, |hash| ContentId { hash, ..*id });
+    let contents = page.contents(id.cycle)?.into_iter().map(beside).collect();
+    Ok(NamedByPage { contents, pages: page.indexed().map(beside).collect() })
+}
+
 /// Reads a record: cycles that have the stored one alone. It is refused where a newer program wrote it.
 pub fn read_record(bytes: &[u8]) -> Result<Cycles, Refusal> {
     cycles_from_wire(&wire_state::Cycles::decode(bytes).map_err(unreadable)?).map_err(unreadable)
@@ -166,18 +200,9 @@ pub(in crate::machine) fn read_amendments(record: &[u8]) -> Result<Vec<ContractV
     contracts.iter().map(|contract| contract_from_wire(contract).map_err(unreadable)).collect()
 }
 
-/// Makes a page the slot's newest of a cycle, and answers its hash.
-pub(in crate::machine) fn add_page(
-    data: &mut SlotData,
-    cycle: CycleId,
-    page: wire_pages::HistoryPage,
-    effects: &mut Vec<Effect>,
-) -> Hash {
-    let hash = emit(data.slot, cycle, page.encode_to_vec(), effects);
-    let pages = Arc::make_mut(&mut data.pages);
-    pages.retain(|page| *page != (cycle, hash));
-    pages.insert(pages.partition_point(|(own, _)| *own <= cycle), (cycle, hash));
-    hash
+/// The end of a record, which [`read_amendments`] reads.
+pub(super) fn amendments_to_wire(versions: &[ContractVersion]) -> Vec<u8> {
+    wire_pages::RecordContracts { contracts: versions.iter().map(contract_to_wire).collect() }.encode_to_vec()
 }
 
 /// The bytes of a page of payments.
@@ -189,13 +214,6 @@ pub(in crate::machine) fn payments_page(payers: &[(PayerKey, StoredPayments)]) -
     wire_pages::HistoryPage { payers: payers.iter().map(record).collect(), ..Default::default() }.encode_to_vec()
 }
 
-/// Hands a content to the node, and answers its hash.
-pub(in crate::machine) fn emit(slot: Slot, cycle: CycleId, bytes: Vec<u8>, effects: &mut Vec<Effect>) -> Hash {
-    let hash = *blake3::hash(&bytes).as_bytes();
-    effects.push(Effect::ContentMade { slot, cycle, hash, bytes });
-    hash
-}
-
 /// Moves the oldest cycle in memory of some hierarchies into one page, as many as fit.
 pub(in crate::machine) fn store_records(
     live: &mut LiveSlot,
@@ -204,19 +222,20 @@ pub(in crate::machine) fn store_records(
     effects: &mut Vec<Effect>,
 ) {
     let (mut records, mut bytes, mut late) = (Vec::new(), 0, live.data.series_with_late_usage(cycle));
-    let slot = live.data.slot;
+    let (slot, bounds) = (live.data.slot, roots.iter().min().zip(roots.iter().max()));
+    let customers =
+        bounds.filter(|_| live.data.roots.cohorts.is_none()).map_or(ANY_CUSTOMERS, |(min, max)| *min..max + 1);
     for number in roots {
         let root = live.data.roots[number].name().clone();
-        live.due.changed(number);
 
         // All late usage of the cycle is billed by now, so it leaves too.
         let late = late.remove(&number).map(|series| live.data.take_late_usage(series, cycle));
         let late = late.map(|series| emit(slot, cycle, archive(&root, cycle, series).encode_to_vec(), effects));
-        let contracts = live.row_mut(number).take_amendments_of(cycle).iter().map(contract_to_wire).collect();
+        let amendments = amendments_to_wire(&live.row_mut(number).take_amendments_of(cycle));
         Arc::make_mut(&mut live.row_mut(number).cycles).store_oldest(|mut record| {
             record.cut[0].late_archives.extend(late);
             let mut record = cycles_to_wire(&record).encode_to_vec();
-            record.extend(wire_pages::RecordContracts { contracts }.encode_to_vec());
+            record.extend(amendments);
             let hash = *blake3::hash(&record).as_bytes();
             bytes += record.len();
             records.push(wire_pages::HistoryRecord { root: root.to_string(), record });
@@ -226,35 +245,10 @@ pub(in crate::machine) fn store_records(
             break;
         }
     }
-    add_page(&mut live.data, cycle, wire_pages::HistoryPage { records, ..Default::default() }, effects);
+    live.data.add_page((cycle, customers), &wire_pages::HistoryPage { records, ..Default::default() }, effects);
 }
 
 impl State {
-    /// Moves a cycle out of memory, of as many hierarchies of the slot as may store it and fit one page.
-    pub(in crate::machine) fn store_cycle(
-        &mut self,
-        slot: Slot,
-        cycle: CycleId,
-        effects: &mut Vec<Effect>,
-    ) -> Result<Done, Refusal> {
-        self.check_owned(slot)?;
-        let Some(live) = self.slots[usize::from(slot.0)].as_mut() else { return Ok(Done::Unchanged) };
-        let is_storable = |root: &Root| {
-            root.summary().is_some_and(|summary| summary.is_storable)
-                || root.unpacked().is_some_and(|row| row.halted.is_none() && row.cycles.storable().is_some())
-        };
-        let storable =
-            live.data.roots.not_plain().filter(|(_, root)| root.oldest_in_memory() == cycle && is_storable(root));
-        let storable: Vec<u32> = storable.map(|(number, _)| number).collect();
-        if storable.is_empty() {
-            return Ok(Done::Unchanged);
-        }
-
-        live.thaw();
-        store_records(live, cycle, storable, effects);
-        Ok(Done::Changed)
-    }
-
     /// Brings a hierarchy's newest stored cycle back into memory. What only its page held becomes contents like any
     /// other, since the state names them from now on.
     pub(in crate::machine) fn recall_cycle(
@@ -285,7 +279,8 @@ fn recall(row: &mut RootRow, bytes: &[u8]) -> Result<(), Refusal> {
     let record = read_record(bytes);
     // A row with a correction is named by that bill, since the machine never had the record.
     let correction = record.as_ref().ok().and_then(|own| Some(own.off_cycle.last()?.bills.last()?.hash));
-    if ![PLAIN_RECORD, *blake3::hash(bytes).as_bytes()].contains(&carried.latest) && correction != Some(carried.latest)
+    if ![CLOSING_RECORD, *blake3::hash(bytes).as_bytes()].contains(&carried.latest)
+        && correction != Some(carried.latest)
     {
         return Err(conflict());
     }
@@ -328,11 +323,6 @@ impl SlotData {
         }
         packed
     }
-
-    /// The pages of a cycle, oldest first. Where a hierarchy has a record in several, the last one counts.
-    pub fn pages_of(&self, cycle: CycleId) -> impl DoubleEndedIterator<Item = Hash> {
-        self.pages.iter().filter(move |(own, _)| *own == cycle).map(|(_, hash)| *hash)
-    }
 }
 
 impl StoredCycle {
@@ -342,11 +332,16 @@ impl StoredCycle {
 }
 
 impl View {
+    /// The pages that may hold a customer's cycle.
+    pub fn search_pages(&self, root: &AccountId, cycle: CycleId) -> Result<PageSearch, Refusal> {
+        Ok(self.slot_of_root(root)?.search_pages(cycle, Some(root)))
+    }
+
     /// Brings a hierarchy's newest stored cycle back for this reader alone. A view does that for one hierarchy.
     pub fn recall(&mut self, root: &AccountId, stored: &StoredCycle) -> Result<(), Refusal> {
         let mut row = self.root_row(root)?.into_owned();
         recall(&mut row, &stored.record)?;
-        self.recalled = Some(Root::Exception(Arc::new(row)));
+        self.recalled = Some(Customer::decoded(row, false));
         self.recalled_contents.extend(stored.contents_by_hash());
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Old cycles leave memory and come back, and no bill notices.
 
-use super::contents::named_by_page;
 use super::due::DueStep;
+use super::history::named_by_page;
 use crate::base::refusal::Reason;
 use crate::billing::invoicing::kind::{Cause, Refund};
 use crate::machine::command::{Command, Done};
@@ -34,7 +34,7 @@ fn a_month_leaves_one_hash_in_the_state_and_all_its_bills_stay_named() {
     live(&mut store, 54);
     let grown = snapshot_bytes(&mut store) - before;
     // Nobody pays the bills, so each also stays in the ledger.
-    assert!(grown <= 54 * (48 + 32), "{grown} bytes for 54 months");
+    assert!(grown <= 54 * (56 + 32), "{grown} bytes for 54 months");
 
     store.restart();
     let view = store.shard.state.view();
@@ -42,10 +42,10 @@ fn a_month_leaves_one_hash_in_the_state_and_all_its_bills_stay_named() {
     for cycle in view.billed_cycles() {
         named.extend(view.contents_of(cycle));
         for page in view.pages_of(cycle) {
-            named.extend(named_by_page(&page, store.shard.content(&page.hash)).unwrap());
+            named.extend(named_by_page(&page, store.shard.content(&page.hash)).unwrap().contents);
         }
     }
-    assert_eq!((store.bodies.len(), named.len()), (60, 60 + 60 + 58));
+    assert_eq!((store.bodies.len(), named.len()), (60, 60 + 60 + 60));
     assert!(store.bodies.keys().chain(store.archives.keys()).all(|hash| named.iter().any(|id| id.hash == *hash)));
 }
 

@@ -2,7 +2,10 @@
 
 mod amended_cycles;
 pub mod archive;
+mod archiving;
+pub mod batch_rater;
 pub mod billing_runs;
+pub mod close_progress;
 mod commitments;
 pub mod contents;
 #[doc(hidden)]
@@ -10,11 +13,12 @@ pub mod cycle_terms;
 pub mod cycles;
 pub mod due;
 pub mod fold_source;
+pub mod forecast;
 pub mod history;
-pub(super) mod known_dimensions;
 mod later_draws;
 mod purchase_days;
 pub(super) mod run_inputs;
+mod shared_terms_cache;
 mod source_query;
 pub(super) mod timetable;
 
@@ -22,4 +26,3 @@ pub(super) mod timetable;
 mod billing_runs_test;
 #[cfg(test)]
 mod history_test;
-pub mod wallets;

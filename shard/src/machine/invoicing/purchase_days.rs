@@ -112,6 +112,6 @@ impl View {
     /// Whether a customer's terms have changed since its last purchase run.
     #[doc(hidden)]
     pub fn has_changed_since_purchases(&self, root: &AccountId, now: Timestamp) -> bool {
-        self.root(root).is_ok_and(|customer| customer.peek().purchases_checked_on(now).is_none())
+        self.root(root).is_ok_and(|customer| customer.row().purchases_checked_on(now).is_none())
     }
 }

@@ -55,7 +55,8 @@ impl View {
         blobs: &dyn Blobs,
     ) -> Result<FoldSource, NoSource> {
         let mut source = self.source_of(row, cycle, None, blobs)?;
-        let counters = (&mut source.counters, &mut Vec::new());
+        let counters = &mut source.counters;
+        counters.reserve(row.series as usize);
         slot.add_counters(slot.series_of(row).into_iter(), (cycle, &source.catalogue), counters);
         Ok(source)
     }
@@ -114,6 +115,7 @@ impl View {
             drawn_later: row.drawn_later(&row.cycles, cycle),
             year_terms,
             earlier: billed.map(|(_, bill)| bill.content()).collect(),
+            drawn: Default::default(),
             kind: Kind::Anniversary,
             until: Timestamp(i64::MAX),
             least: None,
@@ -146,7 +148,7 @@ impl View {
     }
 
     /// Catalogue and contract versions of a cycle: those that are fixed, else those that govern now.
-    fn inputs<'a>(
+    pub(super) fn inputs<'a>(
         &self,
         row: &'a RootRow,
         cycle: CycleId,

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::machine::customers::roots::Roots;
+use crate::machine::record::roots::Roots;
 
 use crate::base::time::Timestamp;
 
 /// For a hierarchy that changed: it is looked at with the next look, whatever time that is.
 pub const NOW: Timestamp = Timestamp(i64::MIN);
+/// For a hierarchy that has not changed, but has to be checked again, as all do after a restart.
+pub const UNKNOWN: Timestamp = Timestamp(i64::MIN + 1);
 /// For a hierarchy of which nothing becomes due unless it changes.
 pub const NEVER: Timestamp = Timestamp(i64::MAX);
 /// For a hierarchy whose bills were listed as due: only the end of their fold brings it further.
@@ -16,7 +18,7 @@ pub const FOLDING: Timestamp = Timestamp(i64::MAX - 1);
 /// When the hierarchies of one slot have to be looked at again.
 #[derive(Debug)]
 pub(in crate::machine) struct Timetable {
-    /// By root number: nothing is due before. Plain customers are due by their cohorts, and are not here.
+    /// By root number: nothing is due before. Quiet customers are not here, since their heads say when they are due.
     pub times: BTreeMap<u32, Timestamp>,
     /// The earliest of them, or one before it.
     pub earliest: Timestamp,
@@ -34,7 +36,10 @@ impl Timetable {
     /// For hierarchies of which nothing is known yet.
     pub fn new(roots: &Roots) -> Timetable {
         Timetable {
-            times: roots.not_plain().map(|(number, _)| (number, NOW)).collect(),
+            times: (0..roots.len() as u32)
+                .filter(|number| is_listed(roots, *number))
+                .map(|number| (number, UNKNOWN))
+                .collect(),
             earliest: NOW,
             has_folds: false,
             with_threshold: BTreeMap::new(),
@@ -44,13 +49,24 @@ impl Timetable {
     }
 
     pub fn all_changed(&mut self) {
-        self.times.values_mut().filter(|time| **time < FOLDING).for_each(|time| *time = NOW);
+        self.times.values_mut().filter(|time| **time < FOLDING).for_each(|time| *time = UNKNOWN.min(*time));
         self.earliest = NOW;
     }
 
     /// Something may be due for a hierarchy that changed, or is new.
-    pub fn changed(&mut self, root: u32) {
-        self.times.insert(root, NOW);
-        self.earliest = NOW;
+    pub fn update(&mut self, roots: &Roots, number: u32) {
+        if is_listed(roots, number) {
+            self.times.insert(number, NOW);
+            self.earliest = NOW;
+        } else {
+            self.times.remove(&number);
+            self.with_threshold.remove(&number);
+        }
     }
+}
+
+/// Before machine version 4, plain customers are due by their cohorts instead, and all others are listed.
+fn is_listed(roots: &Roots, number: u32) -> bool {
+    let is_quiet = if roots.cohorts.is_some() { roots.is_in_cohort(number) } else { roots[number].is_quiet() };
+    !is_quiet && !roots[number].is_deleted()
 }

@@ -16,8 +16,8 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::base::wide::power_of_ten;
 use crate::billing::invoicing::cycle::newest_counting;
-use crate::machine::customers::roots::Root;
 use crate::machine::moves::level_transfer::Level;
+use crate::machine::record::customer::Customer;
 use crate::machine::state::{LiveSlot, MeterRow, SlotData};
 use crate::pricing::catalogue::counted_of;
 use crate::pricing::document::{Aggregation, Bucket, LevelRecords};
@@ -268,10 +268,15 @@ pub(super) fn check_since(meter: &MeterRow, ordinal: u32) -> Result<(), Refusal>
 }
 
 /// Whether usage of that cycle is late; refused where the cycle does not count.
-pub(in crate::machine) fn is_late(row: &Root, ordinal: u32, start: Timestamp, running: u32) -> Result<bool, Refusal> {
+pub(in crate::machine) fn is_late(
+    row: &Customer,
+    ordinal: u32,
+    start: Timestamp,
+    running: u32,
+) -> Result<bool, Refusal> {
     row.check_not_halted()?;
     let (root, open) = (row.name(), row.open().ordinal());
-    if let Some(day) = row.settings().and_then(|hierarchy| hierarchy.end_reached(start)) {
+    if let Some(day) = row.settings().end_reached(start) {
         let detail = format!(
             "customer '{root}' accepts no usage from its end date, {}, but the usage time is {start}; stop sending \
              usage for this customer",
@@ -415,7 +420,7 @@ fn moves(live: &LiveSlot, target: &Target) -> Vec<Timestamp> {
     let mut moves = Vec::new();
     for namesake in data.series.namesakes(newest) {
         let root = data.series.members[namesake as usize].root;
-        let account = data.roots[root].own_hierarchy().and_then(|tree| tree.account(&member.account));
+        let account = data.roots[root].account(&member.account);
         let periods = account.and_then(|account| account.periods()).unwrap_or(&[]);
         moves.extend(periods.iter().flat_map(|period| [period.from, period.until]));
     }

@@ -2,22 +2,14 @@
 //! counts the record, when its series is made. An account's chain of series is the whole memory.
 
 use crate::base::id::Slot;
-use crate::base::time::{DAY, Timestamp};
+use crate::base::time::DAY;
 use crate::books::notify::event::{EventKind, Signal};
-use crate::machine::customers::roots::Root;
 use crate::machine::receivables::bookkeeping::Bookkeeper;
 use crate::machine::state::{SlotData, State};
 use crate::usage::series::{Dimensions, NONE};
 
 /// Series that one entry compares new ones with, some milliseconds. Beyond that nothing is raised.
 pub(super) const FIRST_USE_STEPS: usize = 1 << 20;
-
-impl Root {
-    /// When the customer began, as far as its documents say.
-    pub fn since(&self) -> Timestamp {
-        self.plain().map_or_else(|| self.calendar().instants(self.first()).from, |plain| plain.since())
-    }
-}
 
 impl State {
     /// The number that a slot's next series will get.
@@ -52,7 +44,7 @@ fn first_use(data: &SlotData, number: usize, keeper: &Bookkeeper<'_>, steps: &mu
     let (member, dimensions) = (&table.members[row.member as usize], &table.metrics[row.metric as usize].dimensions);
     let root = &data.roots[member.root];
     let age = keeper.catalogue(data, member.root)?.terms.first()?.first_use?;
-    let joined = root.own_hierarchy().and_then(|tree| tree.account(&member.account));
+    let joined = root.account(&member.account);
     let since = joined.map_or(root.since(), |own| own.latest_since(keeper.now).max(root.since()));
     if keeper.now.0.saturating_sub(since.0) < i64::from(age.0) * DAY {
         return None;

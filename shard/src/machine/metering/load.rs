@@ -67,7 +67,7 @@ fn check(
     let other_meter =
         || refusal(Reason::UnknownMeter, "do not fit the catalogue; apply the source's catalogue versions");
 
-    let is_listed = |name| live.data.roots[root].own_hierarchy().is_none_or(|own| own.account(name).is_some());
+    let is_listed = |name| live.data.roots[root].account(name).is_some();
     let member = live.data.series.member_in(&live.series_index, account, root);
     let member = member.filter(|member| is_listed(&live.data.series.members[*member as usize].account));
     let member =

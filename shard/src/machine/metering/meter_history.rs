@@ -11,8 +11,8 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::newest_counting;
-use crate::machine::customers::roots::Root;
 use crate::machine::query::View;
+use crate::machine::record::customer::Customer;
 use crate::machine::state::{MeterRow, PendingCatalogue, SlotData, State, governing};
 use crate::placement::slot_of;
 use crate::pricing::catalogue::Catalogue;
@@ -68,11 +68,11 @@ fn ordinal_at(local: Timestamp, calendar: &Calendar) -> u32 {
 impl Catalogues<'_> {
     /// Rejects late usage that the catalogue version of its cycle's cutoff cannot rate. Only a customer's last cycle
     /// can close before a version that applies to it.
-    pub(super) fn check_billable(&self, root: &Root, cycle: u32, meter: &MeterRow) -> Result<(), Refusal> {
+    pub(super) fn check_billable(&self, root: &Customer, cycle: u32, meter: &MeterRow) -> Result<(), Refusal> {
         let last =
             root.last().filter(|last| last.ordinal() == cycle && supports(self.machine, Feature::LastCycleCheck));
         let Some(last) = last else { return Ok(()) };
-        let row = root.peek();
+        let row = root.row();
         let billed = row.cycles.find(last).and_then(|cut| self.compiled.get(&cut.inputs.catalogue_hash));
         let current = self.versions.get(&row.hierarchy.catalogue).and_then(|all| governing(all, root.name(), last));
         let Some((billed, current)) = billed.zip(current.and_then(|version| self.compiled.get(&version.hash))) else {

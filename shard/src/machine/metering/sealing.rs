@@ -181,7 +181,7 @@ impl State {
     /// Stops counting the ids of slots that are about to leave, and gives the first of them the runs that they need.
     pub(in crate::machine) fn release_ids(&mut self, slots: SlotRange) {
         let mut carried: Vec<IdRun> = self.id_runs.runs.iter().filter_map(|run| run.within(slots)).collect();
-        for live in self.slots[usize::from(slots.first)..=usize::from(slots.last)].iter_mut().flatten() {
+        for live in self.slots.iter_unedited().filter(|live| slots.contains(live.data.slot)) {
             self.id_memory.subtract_slot(live.data.slot, &live.data.deduplication.ids);
             self.queue_sizes.subtract_slot(&live.data.deduplication.recent);
             if !carried.is_empty() {

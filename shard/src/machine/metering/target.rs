@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use super::seller_limits::Catalogues;
 use crate::account::directory::belongs_to;
-use crate::account::tree::Hierarchy;
 use crate::base::id::Slot;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
@@ -97,8 +96,8 @@ impl Target {
 
         let newest = data.series.member_of(index, member.account.as_str());
         let is_member = |number: &u32| {
-            let is_in = |tree: &Arc<Hierarchy>| tree.account(&member.account).is_some_and(|own| own.is_member_at(at));
-            data.roots[data.series.members[*number as usize].root].own_hierarchy().is_none_or(is_in)
+            let account = data.roots[data.series.members[*number as usize].root].account(&member.account);
+            account.is_some_and(|account| account.is_member_at(at))
         };
         let Some(owner) = data.series.namesakes(newest).find(is_member) else {
             let detail = format!("account '{}' is not in any hierarchy of this slot at {at}", member.account);

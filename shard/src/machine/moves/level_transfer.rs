@@ -31,10 +31,10 @@ impl SlotData {
     /// When the account of a member left the hierarchy that had it at an instant, where its levels have gone after it.
     pub(in crate::machine) fn levels_left_at(&self, member: u32, at: Timestamp) -> Option<Timestamp> {
         let member = &self.series.members[member as usize];
-        let hierarchy = self.roots[member.root].own_hierarchy()?;
-        let periods = hierarchy.account(&member.account)?.periods()?;
+        let customer = &self.roots[member.root];
+        let periods = customer.account(&member.account)?.periods()?;
         let until = periods.iter().find(|period| period.contains(at))?.until;
-        let departure = self.transfers().departure_at(member.account.as_str(), &hierarchy.root, until)?;
+        let departure = self.transfers().departure_at(member.account.as_str(), customer.name(), until)?;
         (!departure.owes_levels).then_some(until)
     }
 
@@ -65,7 +65,7 @@ impl SlotData {
     fn levels_at(&self, member: u32, at: Timestamp) -> Vec<Level> {
         let mut levels = Vec::new();
         let own = &self.series.members[member as usize];
-        let entry = self.roots[own.root].own_hierarchy().and_then(|tree| tree.account(&own.account));
+        let entry = self.roots[own.root].account(&own.account);
         let ended = entry.and_then(|entry| entry.periods()?.iter().find(|period| period.until == at));
         let calendar = self.roots[own.root].calendar();
         let (since, at) = (calendar.local(ended.map_or(Timestamp(i64::MIN), |period| period.from)), calendar.local(at));

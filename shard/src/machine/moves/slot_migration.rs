@@ -11,7 +11,7 @@ use std::sync::Arc;
 use super::migration_table::ArrivingSlots;
 use crate::base::id::{CatalogueName, Slot};
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::Feature;
+use crate::base::rules::{Feature, supports};
 use crate::machine::command::{CatalogueVersion, Done, Effect, MigrationManifest};
 use crate::machine::encoding::snapshot::SlotsReader;
 use crate::machine::encoding::snapshot_slot::write_slot_with_checksums;
@@ -299,11 +299,17 @@ impl State {
         let read = slots_of(arriving).map_err(|why| conflict(format!("slots {slots} cannot be imported: {why}")))?;
         self.stamp = self.stamp.max(manifest.stamp);
 
-        // Queues of ids come only from a shard that has upgraded, which proves that every node supports the version.
+        // Queues of ids and records come only from a shard that has upgraded, so every node supports the version.
         if read.values().any(|live| live.data.deduplication.recent.queues().next().is_some()) {
             self.upgrade(Feature::IdsOnDisk.since());
         }
-        for (slot, live) in read {
+        if read.values().any(|live| live.data.roots.cohorts.is_none()) {
+            self.upgrade(Feature::OneClose.since());
+        }
+        for (slot, mut live) in read {
+            if supports(self.machine, Feature::OneClose) {
+                live.upgrade_customers(self.machine);
+            }
             self.slots[usize::from(slot)] = Some(live);
             self.adopt_ids(slot);
         }

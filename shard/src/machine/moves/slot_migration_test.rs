@@ -274,8 +274,8 @@ fn ids_move_between_shards_of_different_versions() {
         from.put("acme", r#","accounts":[{"id":"a"},{"id":"b"}]"#).unwrap();
         assert_eq!(by_id(&mut from, 4, &[3, 4]), "2 accepted");
         move_all(&mut from, &mut to, 1, true);
-        // Queues of ids raise the target to version 2, which introduced them.
-        assert_eq!((by_id(&mut to, 4, &[3, 4]), to.state.machine()), ("2 duplicate".to_owned(), to_version.max(2)));
+        // Customer records raise the target to the version that wrote them.
+        assert_eq!((by_id(&mut to, 4, &[3, 4]), to.state.machine()), ("2 duplicate".to_owned(), MACHINE_VERSION));
     }
 }
 

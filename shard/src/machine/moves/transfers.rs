@@ -13,10 +13,9 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::{Feature, supports};
 use crate::machine::command::{AccountTransfer, Done, TransferStep};
 use crate::machine::customers::hierarchies::{
-    add_members, check_member_room, check_not_plain, free_from, is_done, job_key, known_by_itself_until, remember,
-    set_checked,
+    add_members, check_member_room, free_from, is_done, job_key, known_by_itself_until, remember, set_checked,
 };
-use crate::machine::customers::root_row::NO_DOCUMENT;
+use crate::machine::record::root_row::NO_DOCUMENT;
 use crate::machine::state::{LiveSlot, RootRow, State};
 use crate::placement::slot_of;
 
@@ -41,7 +40,7 @@ impl State {
             TransferStep::Begin => self.begin_membership(transfer),
             TransferStep::Learn => {
                 let live = self.slot_mut(slot_of(transfer.account.as_str()), generation)?;
-                check_not_plain(live, &transfer.account)?;
+                live.list_account(&transfer.account, &transfer.from)?;
                 let changed =
                     live.data.directory.transfer(&transfer.account, &transfer.from, &transfer.to, transfer.at)?;
                 Ok(if changed { Done::Changed } else { Done::Unchanged })

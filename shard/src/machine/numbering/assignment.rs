@@ -9,9 +9,8 @@ use super::selection::{NumberNeed, NumberRules, NumberSeries};
 use crate::base::id::Slot;
 use crate::base::numbering::NumberPattern;
 use crate::base::refusal::Refusal;
-use crate::base::time::CycleId;
 use crate::billing::invoicing::cycle::{Cycles, Phase};
-use crate::machine::command::{BilledRoot, Done, PlainBill};
+use crate::machine::command::{BilledRoot, Done};
 use crate::machine::state::{SlotData, State};
 
 /// An invoice number that is not formatted yet. A bulk close stores only its counter.
@@ -21,15 +20,8 @@ pub(in crate::machine) struct InvoiceNumber {
     pub counter: u64,
 }
 
-/// The numbers of a plain customer's bills.
-#[derive(Clone, Default)]
-pub(in crate::machine) struct PlainNumbers {
-    pub close: Option<InvoiceNumber>,
-    pub correction: Option<InvoiceNumber>,
-}
-
 impl InvoiceNumber {
-    fn take(register: &mut NumberRegister, NumberNeed { series, cycle, .. }: NumberNeed) -> Result<Self, Refusal> {
+    pub fn take(register: &mut NumberRegister, NumberNeed { series, cycle, .. }: NumberNeed) -> Result<Self, Refusal> {
         Ok(InvoiceNumber { counter: register.take(&series.pattern, cycle)?, series })
     }
 
@@ -75,27 +67,5 @@ impl NumberRules<'_> {
             bill.invoice_number = Some(InvoiceNumber::take(Arc::make_mut(register), need)?.text());
         }
         Ok(())
-    }
-
-    /// The numbers of a bulk close by the position of its bills, and the slot's register afterwards. `None` if no bill
-    /// needs a number.
-    pub fn number_plain(
-        &self,
-        data: &SlotData,
-        cycle: CycleId,
-        bills: &[PlainBill],
-    ) -> Result<Option<(Vec<PlainNumbers>, NumberRegister)>, Refusal> {
-        let needs = self.needs_of_plain(data, bills);
-        if needs.is_empty() {
-            return Ok(None);
-        }
-        let (mut all, mut register) =
-            (vec![PlainNumbers::default(); bills.len()], NumberRegister::clone(&data.numbers));
-        for need in needs {
-            let numbers = &mut all[need.position];
-            let number = if need.cycle == cycle { &mut numbers.close } else { &mut numbers.correction };
-            *number = Some(InvoiceNumber::take(&mut register, need)?);
-        }
-        Ok(Some((all, register)))
     }
 }

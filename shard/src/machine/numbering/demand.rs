@@ -5,15 +5,14 @@ use std::collections::BTreeMap;
 use super::register::{NumberRange, Reservations};
 use super::selection::{NumberNeed, NumberRules};
 use crate::base::id::Slot;
-use crate::base::time::CycleId;
-use crate::machine::command::{BilledRoot, PlainBill};
+use crate::machine::command::BilledRoot;
 use crate::machine::state::{SlotData, State};
 use crate::placement::slot_of;
 
 /// The numbers that some agreed bills need, by slot.
 pub struct NumberDemand<'a> {
     state: &'a State,
-    rules: NumberRules<'a>,
+    pub(in crate::machine) rules: NumberRules<'a>,
     slots: BTreeMap<Slot, Vec<NumberRange>>,
     /// The first counter of each pattern so far.
     firsts: BTreeMap<String, u64>,
@@ -41,12 +40,6 @@ impl<'a> NumberDemand<'a> {
         self.add(data.slot, &self.rules.needs_of_root(data, root, billed))
     }
 
-    /// Counts the bills of a bulk close. Returns their slot if any needs a number.
-    pub fn add_plain(&mut self, slot: Slot, cut: (CycleId, u64), bills: &[PlainBill]) -> Option<Slot> {
-        let data = self.slot(slot).filter(|data| data.roots.plain_cut() == Some(cut))?;
-        self.add(slot, &self.rules.needs_of_plain(data, bills))
-    }
-
     /// The requests of the slots that have too few spare numbers, in the order of the slots.
     pub fn requests(mut self, cluster: u128) -> Reservations {
         let (cluster, needed) = (cluster.to_be_bytes().to_vec(), std::mem::take(&mut self.slots));
@@ -54,7 +47,7 @@ impl<'a> NumberDemand<'a> {
         Reservations { slots: needed.into_iter().filter_map(request).collect(), cluster }
     }
 
-    fn add(&mut self, slot: Slot, needs: &[NumberNeed]) -> Option<Slot> {
+    pub(in crate::machine) fn add(&mut self, slot: Slot, needs: &[NumberNeed]) -> Option<Slot> {
         for alike in needs.chunk_by(|one, next| one.series == next.series) {
             let (series, count, ranges) = (&alike[0].series, alike.len() as u64, self.slots.entry(slot).or_default());
             if let Some(range) = ranges.iter_mut().find(|own| own.pattern == series.pattern) {
@@ -67,7 +60,7 @@ impl<'a> NumberDemand<'a> {
         (!needs.is_empty()).then_some(slot)
     }
 
-    fn slot(&self, slot: Slot) -> Option<&'a SlotData> {
+    pub(in crate::machine) fn slot(&self, slot: Slot) -> Option<&'a SlotData> {
         self.state.check_owned(slot).ok()?;
         Some(&self.state.slots[usize::from(slot.0)].as_ref()?.data)
     }

@@ -13,8 +13,8 @@ use crate::base::id::CatalogueName;
 use crate::base::money::Money;
 use crate::base::numbering::{NumberPattern, NumberingDocument};
 use crate::base::time::{CycleId, Timestamp};
-use crate::machine::command::{BilledRoot, CatalogueVersion, PlainBill};
-use crate::machine::customers::roots::Root;
+use crate::machine::command::{BilledRoot, CatalogueVersion};
+use crate::machine::record::customer::Customer;
 use crate::machine::state::{SlotData, governing};
 use crate::pricing::catalogue::Catalogue;
 
@@ -34,10 +34,10 @@ pub(in crate::machine) struct NumberNeed {
 }
 
 /// The series for invoices and for credit notes.
-struct SeriesPair([Rc<NumberSeries>; 2]);
+pub(in crate::machine) struct SeriesPair([Rc<NumberSeries>; 2]);
 
 impl SeriesPair {
-    fn need(&self, position: usize, cycle: CycleId, payable: Money) -> Option<NumberNeed> {
+    pub(in crate::machine) fn need(&self, position: usize, cycle: CycleId, payable: Money) -> Option<NumberNeed> {
         (!payable.is_zero()).then(|| self.number(position, cycle, payable))
     }
 
@@ -59,16 +59,17 @@ impl<'a> NumberRules<'a> {
     pub(in crate::machine) fn needs_of_root(
         &self,
         data: &SlotData,
-        root: &Root,
+        root: &Customer,
         billed: &BilledRoot,
     ) -> Vec<NumberNeed> {
-        let started = root.exception().map(|row| &row.cycles).and_then(|cycles| match billed.run {
+        let cycles = root.cycles();
+        let started = match billed.run {
             Some(index) => cycles.run.as_ref().filter(|run| run.index == index).map(|run| (run.at, &run.inputs)),
             None => cycles
                 .find(billed.cycle)
                 .filter(|cut| cycles.closing() == Some(cut.cycle))
                 .map(|cut| (cut.at, &*cut.inputs)),
-        });
+        };
         let started = started.filter(|(_, inputs)| !inputs.is_shadow).map(|(at, _)| at);
         let Some(series) = started.and_then(|at| self.series(data, root, at)) else { return Vec::new() };
         let is_invoice = |(at, payable): &(usize, &Money)| {
@@ -76,35 +77,6 @@ impl<'a> NumberRules<'a> {
         };
         let invoices = billed.payables.iter().enumerate().filter(is_invoice);
         invoices.map(|(at, payable)| series.number(at, billed.cycle, *payable)).collect()
-    }
-
-    /// The needs of a bulk close. Corrections come last, so that each cycle takes one range of numbers.
-    pub(super) fn needs_of_plain(&self, data: &SlotData, bills: &[PlainBill]) -> Vec<NumberNeed> {
-        let versions = || data.catalogues.iter().filter_map(|name| self.catalogues.get(name)).flatten();
-        if versions().all(|version| self.settings(version).is_none()) {
-            return Vec::new();
-        }
-
-        // All customers of a cut share its time, and plain customers have no time zone.
-        let differs_by_customer = versions().any(|version| !version.not_for.is_empty());
-        let mut by_catalogue: BTreeMap<(u16, Option<u64>), Option<SeriesPair>> = BTreeMap::new();
-        let (mut closes, mut corrections) = (Vec::with_capacity(bills.len()), Vec::new());
-        for (position, bill) in bills.iter().enumerate() {
-            let Some(root @ Root::Plain(plain)) = data.roots.get(bill.number) else { continue };
-            let Some(cut) = &plain.cut else { continue };
-            let version = differs_by_customer.then(|| self.version(data, root, cut.at.cycle())).flatten();
-            let series = by_catalogue.entry((root.catalogue(), version.map(|own| own.version)));
-            let Some(series) = series.or_insert_with(|| self.series(data, root, cut.at)) else { continue };
-            if bill.body.is_some() && !cut.is_shadow {
-                closes.extend(series.need(position, plain.until, bill.payable));
-            }
-            let correction = bill.correction().filter(|own| own.body.is_some() && !own.inputs.is_shadow);
-            if let Some(correction) = correction.filter(|_| plain.late_due() > 0) {
-                corrections.extend(series.need(position, plain.until.previous(), correction.payable));
-            }
-        }
-        closes.append(&mut corrections);
-        closes
     }
 
     /// Where a new series starts: at the highest `first` of the catalogues that share it, whichever bills first.
@@ -117,19 +89,24 @@ impl<'a> NumberRules<'a> {
         self.catalogues.values().filter_map(stated).max().unwrap_or(1)
     }
 
-    fn series(&self, data: &SlotData, root: &Root, at: Timestamp) -> Option<SeriesPair> {
+    pub(in crate::machine) fn series(&self, data: &SlotData, root: &Customer, at: Timestamp) -> Option<SeriesPair> {
         let month = root.calendar().local(at).cycle();
         let NumberingDocument { invoices, credit_notes } = self.settings(self.version(data, root, month)?)?;
         let (both, year) = ([invoices, credit_notes.as_ref().unwrap_or(invoices)], month.year());
         Some(SeriesPair(both.map(|own| Rc::new(NumberSeries { pattern: own.pattern_in(year), year }))))
     }
 
-    fn version(&self, data: &SlotData, root: &Root, month: CycleId) -> Option<&'a CatalogueVersion> {
+    pub(in crate::machine) fn version(
+        &self,
+        data: &SlotData,
+        root: &Customer,
+        month: CycleId,
+    ) -> Option<&'a CatalogueVersion> {
         let versions = self.catalogues.get(&data.catalogues[usize::from(root.catalogue())])?;
         governing(versions, root.name(), month).or(versions.first())
     }
 
-    fn settings(&self, version: &CatalogueVersion) -> Option<&'a NumberingDocument> {
+    pub(in crate::machine) fn settings(&self, version: &CatalogueVersion) -> Option<&'a NumberingDocument> {
         self.compiled.get(&version.hash)?.numbering.as_ref()
     }
 }

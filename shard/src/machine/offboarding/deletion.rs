@@ -11,8 +11,8 @@ use crate::billing::invoicing::cycle::Cycles;
 use crate::books::payer::Payer;
 use crate::machine::command::Done;
 use crate::machine::customers::hierarchies::set_checked;
-use crate::machine::customers::root_row::NO_DOCUMENT;
 use crate::machine::query::View;
+use crate::machine::record::root_row::NO_DOCUMENT;
 use crate::machine::state::{LiveSlot, SlotData};
 
 /// Answers the number of payment methods that were removed. The tombstone keeps the time `at` as its end.
@@ -30,9 +30,8 @@ pub(super) fn delete(live: &mut LiveSlot, number: u32, at: Option<Timestamp>) ->
     (row.hierarchy, row.cycles) = (Arc::new(hierarchy), Arc::new(cycles));
     (row.document, row.contracts, row.jobs) = (NO_DOCUMENT, Arc::default(), Arc::default());
     (row.residence, row.location, row.earlier_addresses, row.past_grants) = Default::default();
-    live.data.roots.unlist(number);
-    live.due.times.remove(&number);
-    live.due.with_threshold.remove(&number);
+    live.data.roots.free_name(number);
+    live.data.roots.set_unlisted(number, false);
 
     live.data.directory.put(&name, &name, &[]).expect("an entry can always be removed");
     for member in Vec::from_iter(live.data.series.members_from(newest)) {

@@ -13,8 +13,8 @@ use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::books::day::Day;
 use crate::machine::command::Done;
 use crate::machine::customers::hierarchies::add_members;
-use crate::machine::customers::root_row::NO_DOCUMENT;
 use crate::machine::query::View;
+use crate::machine::record::root_row::NO_DOCUMENT;
 use crate::machine::state::{LiveSlot, RootRow, SlotData};
 
 /// Sets the end date to tomorrow, so that today's usage can still arrive. The caller then closes the last cycle. An end
@@ -82,10 +82,9 @@ pub(super) fn set_end(
     ends_on.map_or(Ok(()), |day| check_day(&live.data, &row, day, now))?;
 
     live.thaw();
-    live.due.changed(number);
-    let was_plain = live.data.roots[number].plain().is_some();
+    let is_unlisted = live.data.roots[number].is_unlisted();
     let row = live.row_mut(number);
-    row.is_imported |= was_plain;
+    row.is_imported |= is_unlisted;
     row.document = NO_DOCUMENT;
     Arc::make_mut(&mut row.hierarchy).ends_on = ends_on;
     let cycles = Arc::make_mut(&mut row.cycles);

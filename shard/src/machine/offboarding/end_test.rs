@@ -11,7 +11,7 @@ use crate::machine::command::{Command, Done};
 use crate::machine::invoicing::due::DueStep;
 use crate::machine::tests::test_bill_store::{TestBillStore, money};
 use crate::machine::tests::test_shard::{
-    Row, TestShard, account, cycle, document, enrolment, home, key, standard, subscription_events, time,
+    Row, TestShard, account, cycle, document, enrolment, key, standard, subscription_events, time,
 };
 use crate::pricing::catalogue::Catalogue;
 use crate::usage::segment_writer::HeadMode;
@@ -259,7 +259,6 @@ fn nothing_is_accepted_for_later_cycles() {
         (Command::Cut { root: root.clone(), cycle, manual: true }, Err(Reason::CycleNotOpen)),
         (Command::StartBillingRun { root, cycle, cause: Cause::Asked }, Err(Reason::CycleNotOpen)),
         (Command::PutContract { document, job: String::new() }, Err(Reason::InvalidValue)),
-        (Command::Compact { slot: home("acme"), cycle }, Ok(Done::Unchanged)),
     ] {
         assert_eq!(store.shard.command(command), expected);
     }

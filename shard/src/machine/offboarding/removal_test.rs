@@ -107,7 +107,7 @@ fn a_name_is_reused_only_after_its_archived_cycles() {
     act(store, Delete).unwrap();
     store.restart();
     assert_eq!(store.shard.put("acme", ""), Err(Reason::EffectiveTooEarly));
-    for (first, customers) in [("2024-09", 0), ("2024-10", 1)] {
+    for (first, customers) in [("2024-11", 0), ("2024-12", 1)] {
         store.shard.ok(Command::Enrol(Enrolment { first: cycle(first), ..enrolment(&[("acme", 1)], None) }));
         assert_eq!(store.shard.state.totals().hierarchies, customers);
     }

@@ -12,8 +12,8 @@ use crate::billing::invoicing::billing_run::BillingRunResult;
 use crate::billing::invoicing::cycle::BillHash;
 use crate::machine::apply::roots_of_command;
 use crate::machine::command::Command;
-use crate::machine::customers::roots::Root;
 use crate::machine::query::View;
+use crate::machine::record::customer::Customer;
 use crate::machine::state::{Blobs, RootRow};
 use crate::placement::slot_of;
 
@@ -87,6 +87,6 @@ impl View {
     }
 
     pub(in crate::machine) fn with_row(&self, row: RootRow) -> View {
-        View { recalled: Some(Root::Exception(Arc::new(row))), ..self.clone() }
+        View { recalled: Some(Customer::decoded(row, false)), ..self.clone() }
     }
 }

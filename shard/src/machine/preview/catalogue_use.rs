@@ -6,8 +6,8 @@ use crate::base::calendar::day_of_month;
 use crate::base::id::{AccountId, CatalogueName, MeterId, SkuId};
 use crate::base::time::{CycleId, Timestamp};
 use crate::machine::customers::catalogues::first_changeable;
-use crate::machine::customers::roots::Root;
 use crate::machine::query::View;
+use crate::machine::record::customer::Customer;
 use crate::machine::state::SlotData;
 use crate::pricing::catalogue::{Catalogue, SkuIndex};
 
@@ -61,14 +61,14 @@ impl View {
         let (going_live, mut kept) = (base.wave_change(next).going_live, Vec::new());
         for data in self.slots.values().filter(|_| !going_live.is_empty()) {
             let number = data.catalogues.iter().position(|known| *known == next.name);
-            let goes_live = |root: &&Root| {
+            let goes_live = |root: &&Customer| {
                 number == Some(root.catalogue().into())
-                    && root.summary().is_none_or(|summary| summary.newest_billed >= next.effective)
+                    && root.newest_billed() >= next.effective.max(root.oldest_in_memory())
                     && root.wave().is_some_and(|wave| going_live.contains(wave))
                     && next.not_for.binary_search(root.name()).is_err()
             };
-            for root in data.roots.not_plain().map(|(_, root)| root).filter(goes_live) {
-                let cycles = &root.peek().cycles;
+            for root in data.roots.iter().filter(goes_live) {
+                let cycles = root.cycles();
                 let billed = BTreeSet::from_iter(cycles.off_cycle.iter().map(|bills| bills.run.cycle));
                 let in_shadow = billed.range(next.effective..).filter(|cycle| cycles.is_shadow(**cycle) == Some(true));
                 kept.extend(in_shadow.map(|cycle| (root.name().clone(), *cycle)));

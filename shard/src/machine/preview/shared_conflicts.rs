@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::CycleId;
-use crate::machine::customers::roots::Root;
+use crate::machine::record::customer::Customer;
 use crate::machine::state::{Blobs, CatalogueVersion, State, governing};
 use crate::pricing::catalogue::Catalogue;
 
@@ -41,13 +41,13 @@ impl State {
         let (mut of_imported, mut conflicts) = (BTreeMap::new(), Vec::new());
         for data in self.slots.iter().flatten().map(|live| &live.data) {
             let number = data.catalogues.iter().position(|name| *name == catalogue.name);
-            let is_affected = |root: &&Root| {
+            let is_affected = |root: &&Customer| {
                 number == Some(root.catalogue().into()) && catalogue.not_for.binary_search(root.name()).is_err()
             };
             for root in data.roots.iter().filter(is_affected) {
-                let conflict = match root.plain().filter(|plain| plain.documents().is_none()) {
-                    Some(plain) => of_imported
-                        .entry((plain.profile.hash, plain.first, plain.open()))
+                let conflict = match root.sole_template().filter(|_| root.is_quiet() && root.settings().is_single()) {
+                    Some(template) => of_imported
+                        .entry((template.hash, root.first(), root.open()))
                         .or_insert_with(|| comparison.conflict_of(root))
                         .clone(),
                     None => comparison.conflict_of(root),
@@ -71,11 +71,11 @@ impl State {
 
 impl Comparison<'_> {
     /// The first cycle in which a customer's contract has a new error, and that error.
-    fn conflict_of(&self, root: &Root) -> Option<(CycleId, String)> {
-        if root.summary().is_some_and(|summary| !summary.has_terms) {
+    fn conflict_of(&self, root: &Customer) -> Option<(CycleId, String)> {
+        if !root.may_have_terms() {
             return None;
         }
-        let (row, first) = (root.peek(), root.open().max(*self.starts.first()?));
+        let (row, first) = (root.row(), root.open().max(*self.starts.first()?));
         let changes = self.starts.iter().copied().chain(row.contracts.iter().map(|version| version.effective));
         let cycles = BTreeSet::from_iter(changes.map(|cycle| cycle.max(first)));
         cycles.into_iter().filter(|cycle| !root.is_after_end(*cycle)).find_map(|cycle| {

@@ -27,9 +27,10 @@ use crate::books::session::{BookedBill, PayerClock, Session, Surroundings};
 use crate::books::storage::payer_table::PayerKey;
 use crate::books::storage::slot_books::{PlainItems, SlotBooks};
 use crate::machine::command::{Done, Effect};
-use crate::machine::customers::roots::Root;
 use crate::machine::encoding::wire_pages::HistoryPage;
-use crate::machine::invoicing::history::{emit, payments_page};
+use crate::machine::invoicing::contents::emit;
+use crate::machine::invoicing::history::payments_page;
+use crate::machine::record::customer::Customer;
 use crate::machine::state::{Blobs, CatalogueVersion, ContractVersion, SlotData, State, governing, unknown_root};
 use crate::pricing::catalogue::Catalogue;
 
@@ -57,7 +58,7 @@ pub(in crate::machine) struct NewBills {
     pub sales: Vec<(u32, Sale)>,
 }
 
-/// A bill of a plain customer that goes into the page that is being filled.
+/// A closing bill that is booked with its page.
 pub(in crate::machine) struct NewPlainBill {
     pub root: u32,
     pub number: u32,
@@ -107,7 +108,7 @@ impl Bookkeeper<'_> {
         versions.filter(|own| own.effective <= cycle).fold(0, |mark, own| mark.wrapping_add(own.version))
     }
 
-    pub fn clock(&self, root: &Root) -> PayerClock {
+    pub fn clock(&self, root: &Customer) -> PayerClock {
         PayerClock { now: self.now, shift: root.calendar().local(self.now).0.saturating_sub(self.now.0) }
     }
 
@@ -197,9 +198,7 @@ impl Bookkeeper<'_> {
                 && self.is_booked(data, &key, (payable, &sales), self.catalogue(data, root).as_deref()))
             .then(|| {
                 let parties = parties.get_or_insert_with(|| parties_of(data, root, &inputs));
-                let own = BillToDocument::of(parties, &key.1).and_then(|own| own.payment_days);
-                let issuers = || self.blobs.catalogue(&inputs.catalogue_hash).map(|own| own.payment_days);
-                day.plus(own.or_else(issuers).unwrap_or(PAYMENT_DAYS_DEFAULT) as i32)
+                day.plus(self.payment_days(parties, &key.1, &inputs) as i32)
             });
             let event = EventKind::BillIssued { number, cycle, kind: kind.name().into(), payable, currency, due };
             data.books_mut().tell(self.now, Some(&customer), Some(&key.1), event);
@@ -223,7 +222,28 @@ impl Bookkeeper<'_> {
         }
     }
 
-    /// The same for the bills of a page of plain customers, with one entry of the feed. A customer without books gets
+    /// The bill of a close, if [`Bookkeeper::book_plain`] may book it: it is the only one, and its payer has no books.
+    pub fn bookable_with_page(&self, data: &SlotData, new: &NewBills) -> Option<NewPlainBill> {
+        let ([(bill, _, payable, None)], customer) = (&new.bills[..], &data.roots[new.root]) else { return None };
+        let is_simple = bill.payer == *customer.name()
+            && bill.issued_at == self.now
+            && *payable >= Money::ZERO
+            && customer.calendar().is_default()
+            && !new.inputs.is_shadow
+            && data.books.payer(&(new.root, bill.payer.clone())).is_none();
+        let (number, currency) = (u32::try_from(bill.number).ok().filter(|_| is_simple)?, bill.currency);
+        let payment_days = self.payment_days(&parties_of(data, new.root, &new.inputs), &bill.payer, &new.inputs);
+        let sales = new.sales.iter().map(|(_, sale)| sale.clone()).collect();
+        Some(NewPlainBill { root: new.root, number, payable: *payable, currency, payment_days, reverses: None, sales })
+    }
+
+    fn payment_days(&self, parties: &[BillToDocument], payer: &AccountId, inputs: &Inputs) -> u32 {
+        let agreed = BillToDocument::of(parties, payer).and_then(|party| party.payment_days);
+        let of_issuer = || self.blobs.catalogue(&inputs.catalogue_hash).map(|catalogue| catalogue.payment_days);
+        agreed.or_else(of_issuer).unwrap_or(PAYMENT_DAYS_DEFAULT)
+    }
+
+    /// Books the closing bills of a page, with one entry of the feed. A customer without books gets
     /// none for that.
     pub fn book_plain(&self, data: &mut SlotData, (cycle, page): (CycleId, Hash), bills: &[NewPlainBill]) {
         let (day, mark) = (Day::of(self.now), self.terms_mark(data));
@@ -399,8 +419,7 @@ impl Bookkeeper<'_> {
 /// Refuses an account that has no books and pays for nothing in that hierarchy.
 pub(super) fn check_payer(data: &SlotData, key: &PayerKey) -> Result<(), Refusal> {
     let (root, payer) = (&data.roots[key.0], &key.1);
-    let is_payer = root.exception().map_or(root.name() == payer, |row| row.hierarchy.payers().contains(payer));
-    if is_payer || data.books.payer(key).is_some() {
+    if root.has_payer(payer) || data.books.payer(key).is_some() {
         return Ok(());
     }
     let detail =

@@ -22,6 +22,9 @@ use crate::machine::query::View;
 use crate::machine::state::{Blobs, SlotData, State};
 use crate::pricing::catalogue::Catalogue;
 
+/// With so many customers waiting for their bills, background work yields to the close.
+const LARGE_CLOSE: u32 = 256;
+
 /// Payers that a leader is told to recall at once.
 const RECALLS_MAX: usize = 256;
 
@@ -162,10 +165,10 @@ impl State {
         self.slots.iter().flatten().map(|live| live.data.books.clone()).collect()
     }
 
-    /// The slots whose revenue totals are behind their feeds. None while plain customers are being closed.
+    /// The slots whose revenue totals are behind their feeds. None during a large close.
     pub fn slots_with_new_events(&self) -> Vec<Slot> {
         let all = || self.slots.iter().flatten().map(|live| &live.data);
-        let is_closing = all().any(|data| data.roots.plain_cut().is_some());
+        let is_closing = all().map(|data| data.roots.standings().closing).sum::<u32>() >= LARGE_CLOSE;
         all()
             .filter(|data| !is_closing && data.books.revenue.read_to < data.books.feed.last)
             .map(|data| data.slot)

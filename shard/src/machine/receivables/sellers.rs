@@ -137,7 +137,7 @@ impl State {
             let detail = format!("there is no customer '{seller}'; add it with the sellers' catalogue");
             return Err(Refusal::new(Reason::UnknownCustomer, detail));
         };
-        let end = root.exception().and_then(|row| row.hierarchy.end_reached(self.stamp));
+        let end = root.settings().end_reached(self.stamp);
         let at = end.map_or(self.stamp, |day| Timestamp(root.calendar().instant(day).0 - 1));
         let inputs = self.inputs_of(seller, root.calendar().cycle_at(at).max(root.first()))?;
         let catalogue = self.compiled.get(&inputs.catalogue_hash).expect("every version in use was loaded");

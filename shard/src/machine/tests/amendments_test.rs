@@ -251,6 +251,7 @@ fn it_keeps_the_plan_changes_of_each_cycle() {
 fn a_correction_that_fails_is_issued_later() {
     let mut store = billed_under(&[]);
     store.shard.ok(backdate(&contract("2024-11", &[discount("5")])));
+    store.recall("2024-11");
     let (root, cycle) = (account("acme"), cycle("2024-11"));
     store.shard.ok(Command::StartBillingRun { root: root.clone(), cycle, cause: Cause::Late });
     let run = Some(store.shard.state.index());
@@ -265,6 +266,7 @@ fn a_correction_that_fails_is_issued_later() {
         bills,
         payables,
         taxed_at_zero: Vec::new(),
+        bodies: Vec::new(),
         sales,
         postings,
         run,
@@ -292,7 +294,10 @@ fn terms_that_a_correction_cannot_bill_are_rejected() {
         (vec![], contract("2024-12", &[from(discount("5"), "2024-10"), vat("x")]), Reason::InvalidDocument),
     ];
     for (old, amendment, reason) in cases {
-        assert_eq!(without_effect(&mut billed_under(&old), backdate(&amendment)), Err(reason), "{amendment}");
+        // A node's preview checks an amendment with its cycles loaded.
+        let mut store = billed_under(&old);
+        store.recall("2024-09");
+        assert_eq!(without_effect(&mut store, backdate(&amendment)), Err(reason), "{amendment}");
     }
 
     // A later version would drop the new commitment in the middle of its year.

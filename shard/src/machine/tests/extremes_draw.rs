@@ -538,6 +538,7 @@ fn billed(draw: &mut Draw, now: Timestamp) -> BilledRoot {
         payables: bills.iter().map(|_| money(draw)).collect(),
         sales: Vec::new(),
         taxed_at_zero: Vec::new(),
+        bodies: Vec::new(),
         bills,
         postings: (0..draw.below(3)).map(|_| posting(draw)).collect(),
         run: draw.one_in(3).then(|| draw.number()),

@@ -301,6 +301,7 @@ impl World {
             archive,
             unpriced: None,
             taxed_at_zero: Vec::new(),
+            bodies: Vec::new(),
             failure: None,
         })
     }

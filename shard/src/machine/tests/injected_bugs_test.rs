@@ -1,6 +1,9 @@
 //! Faults put into the machine's ways on purpose, to see that its histories find them within a stated number. Faults of
 //! what surrounds it are in the tests package.
 
+#[path = "../../../../tests/support/forgotten_cuts.rs"]
+mod forgotten_cuts;
+
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use proptest::strategy::{Strategy as _, ValueTree as _};
@@ -8,6 +11,7 @@ use proptest::test_runner::TestRunner;
 use prost::Message as _;
 
 use super::test_shard::*;
+use crate::base::packed::{Pack, Unpacker};
 use crate::machine::command::*;
 use crate::machine::encoding::snapshot_rows::{verified, with_checksum};
 use crate::machine::encoding::wire_state::SlotPart;
@@ -85,12 +89,7 @@ fn faults_of_a_slot_move_are_found() {
             // The numbers of so few series take a byte each.
             part.rows.iter_mut().filter_map(|rows| rows.get_mut(..4)).for_each(|two| two.rotate_left(2));
         }),
-        ("what was cut counts again", |part| {
-            part.roots.iter_mut().for_each(|root| drop(root.unpack()));
-            for cycles in part.roots.iter_mut().filter_map(|root| root.cycles.as_mut()) {
-                cycles.open -= u32::from(!cycles.cut.is_empty());
-            }
-        }),
+        ("what was cut counts again", forgotten_cuts::forget_cuts),
     ];
     for (what, change) in faults {
         let seen = found(change);

@@ -309,6 +309,7 @@ fn fail(store: &mut TestBillStore, name: &str, run: Option<u64>) -> Done {
         bills,
         payables: Vec::new(),
         taxed_at_zero: Vec::new(),
+        bodies: Vec::new(),
         sales: Vec::new(),
         postings,
         run,
@@ -350,6 +351,7 @@ fn a_correction_that_cannot_be_made_holds_up_no_close_and_is_tried_again() {
     store.push("2024-09", 100);
     store.close("2024-09");
     store.push("2024-09", 7);
+    store.recall("2024-09");
     let run = store.shard.ok(start_run("2024-09", Cause::Asked));
     let Done::Cut { index, .. } = run else { panic!("{run:?}") };
     assert_eq!(fail(&mut store, "2024-09", Some(index)), Done::Changed);

@@ -159,7 +159,9 @@ fn a_close_goes_step_by_step_and_every_step_repeats() {
     );
     assert_eq!(shard.ok(billed(&root, cycle, 1)), Done::Changed);
     assert_eq!(shard.ok(billed(&root, cycle, 1)), Done::Unchanged);
+    shard.recall(&root, cycle);
     assert_eq!(shard.command(billed(&root, cycle, 2)), Err(Reason::CycleClosed));
+    shard.effects.retain(|effect| !matches!(effect, Effect::ContentMade { .. }));
     let expected =
         [Effect::CycleCut { slot, root: root.clone(), cycle }, Effect::CycleBilled { root: root.clone(), cycle }];
     assert_eq!(shard.effects, expected);

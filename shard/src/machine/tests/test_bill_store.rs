@@ -6,7 +6,7 @@ use super::test_shard::{TestShard, account, cycle, rows, time};
 use crate::base::hash::Hash;
 use crate::base::money::Money;
 use crate::base::refusal::Reason;
-use crate::base::rules::MACHINE_VERSION;
+use crate::base::rules::{Feature, MACHINE_VERSION, supports};
 use crate::billing::adjustments::refund::refund_under;
 use crate::billing::body::bill::{BillBody, postings};
 use crate::billing::body::codec::{body_hash, decode, encode};
@@ -135,6 +135,7 @@ impl TestBillStore {
             archive,
             unpriced,
             taxed_at_zero: Vec::new(),
+            bodies: Vec::new(),
             failure: None,
         };
         let command = Command::Billed { slot: slot_of("acme"), roots: vec![billed] };
@@ -193,7 +194,12 @@ impl TestBillStore {
 
     /// What is to be billed automatically at a time.
     pub fn due(&mut self, at: &str) -> Option<(String, Cause)> {
-        let due = self.shard.state.due(time(at), usize::MAX);
+        let mut due = self.shard.state.due(time(at), usize::MAX);
+        while let Some(stored) = due.iter().find(|due| due.step == DueStep::Recall) {
+            let recall = self.shard.recall_newest(&stored.root);
+            self.shard.ok(recall);
+            due = self.shard.state.due(time(at), usize::MAX);
+        }
         due.into_iter().find_map(|due| match due.step {
             DueStep::BillingRun(cause) => Some((due.cycle.to_string(), cause)),
             _ => None,
@@ -202,6 +208,7 @@ impl TestBillStore {
 
     /// Number, kind and payable of each bill of a cycle, refunds last.
     pub fn listed(&mut self, name: &str) -> Vec<(u64, &'static str, String)> {
+        self.recall(name);
         let cycles = self.shard.state.view().cycles(&account("acme")).unwrap();
         let bills = cycles.bills_of(cycle(name)).chain(cycles.refunds_of(cycle(name)));
         let row = |(run, bill): (Option<&BillingRun>, &IssuedBill)| {
@@ -217,19 +224,17 @@ impl TestBillStore {
         self.bill(name)
     }
 
-    /// Stores every cycle that may leave memory.
+    /// Stores every cycle that may leave memory. From machine version 4 on, the close does that.
     pub fn store_old_cycles(&mut self) {
-        while let Some(cycle) = self.shard.state.view().cycles(&account("acme")).unwrap().storable() {
+        let is_separate = !supports(self.shard.state.machine(), Feature::OneClose);
+        while is_separate && let Some(cycle) = self.shard.state.view().cycles(&account("acme")).unwrap().storable() {
             assert_eq!(self.shard.ok(Command::StoreCycle { slot: slot_of("acme"), cycle }), Done::Changed);
         }
     }
 
     /// Brings a cycle back where it is stored.
     pub fn recall(&mut self, name: &str) {
-        while self.shard.state.view().cycles(&account("acme")).unwrap().is_stored(cycle(name)) {
-            let command = self.shard.recall_newest(&account("acme"));
-            assert_eq!((self.shard.ok(command.clone()), self.shard.ok(command)), (Done::Changed, Done::Unchanged));
-        }
+        self.shard.recall(&account("acme"), cycle(name));
     }
 
     /// Through a snapshot: equal states go on equally.

@@ -195,7 +195,17 @@ impl TestShard {
         self.command(Command::ActivateCatalogue { name, version, hash, effective })
     }
 
+    /// Tests write a cutoff as `Command::Cut` under every machine version.
     pub fn command(&mut self, command: Command) -> Result<Done, Reason> {
+        match command {
+            Command::Cut { root, cycle, manual } => {
+                self.literally(Command::cut(self.state.machine(), root, cycle, manual))
+            }
+            command => self.literally(command),
+        }
+    }
+
+    pub fn literally(&mut self, command: Command) -> Result<Done, Reason> {
         let entry = encode_commands(self.stamp, self.generation, &[command]);
         match self.apply(entry) {
             Outcome::Commands(mut outcomes) => match outcomes.remove(0) {
@@ -227,10 +237,20 @@ impl TestShard {
         Command::RecallCycle { root: root.clone(), cycle, stored: self.stored(root, cycle) }
     }
 
+    /// Brings a cycle back if it is stored.
+    pub fn recall(&mut self, root: &AccountId, cycle: CycleId) {
+        while self.state.view().cycles(root).unwrap().is_stored(cycle) {
+            let command = self.recall_newest(root);
+            assert_eq!((self.ok(command.clone()), self.ok(command)), (Done::Changed, Done::Unchanged));
+        }
+    }
+
     /// A hierarchy's cycle from its newest page.
     pub fn stored(&mut self, root: &AccountId, cycle: CycleId) -> StoredCycle {
-        let pages = self.state.view().pages_of(cycle).into_iter().rev();
-        let pages: Vec<HistoryPage> = pages.map(|page| HistoryPage::read(self.content(&page.hash)).unwrap()).collect();
+        let mut search = self.state.view().search_pages(root, cycle).unwrap();
+        let read =
+            || Some(HistoryPage::read(self.content(&search.next()?)).unwrap()).inspect(|page| search.expand(page));
+        let pages = Vec::from_iter(std::iter::from_fn(read));
         let newer = |at: usize| pages[..at].iter().find(|page| page.corrects(root));
         (0..pages.len()).find_map(|at| pages[at].corrected_cycle_of(root, newer(at), &self.blobs).unwrap()).unwrap()
     }
@@ -238,10 +258,6 @@ impl TestShard {
     pub fn apply(&mut self, entry: Vec<u8>) -> Outcome {
         self.index += 1;
         let applied = self.state.apply(self.index, &entry, &self.blobs).unwrap();
-        // Commands meet customers in both forms.
-        if !self.index.is_multiple_of(3) {
-            self.state.pack_all_customers();
-        }
         self.log.push(entry);
         self.effects.extend(applied.effects);
         decode_outcome(&applied.outcome).unwrap()
@@ -338,6 +354,7 @@ pub fn billed(root: &AccountId, cycle: CycleId, body: u8) -> Command {
         archive: Some([9; 32]),
         unpriced: None,
         taxed_at_zero: Vec::new(),
+        bodies: Vec::new(),
         failure: None,
     };
     Command::Billed { slot, roots: vec![billed] }

@@ -60,6 +60,7 @@ fn without_effect(store: &mut TestBillStore, cause: Cause) -> Result<(), Reason>
         let view = store.shard.state.view();
         (view.cycles(&account("acme")).unwrap(), view.contracts(&account("acme")).unwrap())
     };
+    store.recall("2024-09");
     let before = state(store);
     let result =
         store.shard.command(Command::StartBillingRun { root: account("acme"), cycle: cycle("2024-09"), cause });

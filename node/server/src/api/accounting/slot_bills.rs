@@ -12,9 +12,9 @@ use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::body::bill::bill_number;
 use reckoner_shard::books::fee_shares::{fee_shares, has_dated_discount};
-use reckoner_shard::machine::customers::roots::Root;
-use reckoner_shard::machine::plain::issued_month::{IssuedMonth, ListedBill, MonthPages};
-use reckoner_shard::machine::plain::plain_fold::PlainWriters;
+use reckoner_shard::machine::pages::issued_month::ReaderMemory;
+use reckoner_shard::machine::pages::issued_month::{IssuedMonth, ListedBill, MonthPages};
+use reckoner_shard::machine::record::customer::Customer;
 use reckoner_shard::machine::state::SlotData;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
@@ -25,7 +25,7 @@ use crate::api::reports::slots::SlotScan;
 /// Keeps the terms and the sellers that it has prepared for the next slot.
 #[derive(Default)]
 pub struct BillReader {
-    writers: PlainWriters,
+    memory: ReaderMemory,
     sellers: BTreeMap<Hash, Arc<Seller>>,
 }
 
@@ -33,7 +33,7 @@ pub struct BillReader {
 struct CustomerBills<'a> {
     scan: &'a SlotScan,
     month: &'a IssuedMonth<'a>,
-    root: &'a Root,
+    root: &'a Customer,
     listed: Vec<ListedBill<'a>>,
 }
 
@@ -99,7 +99,7 @@ impl BillReader {
 
     fn invoice(&mut self, bills: &CustomerBills<'_>, bill: &ListedBill<'_>) -> Option<Invoice> {
         let context = &bills.scan.context;
-        let body = bills.month.body(bill, context.catalogues.as_ref(), &mut self.writers)?;
+        let body = bills.month.body(bill, context.catalogues.as_ref(), &mut self.memory)?;
         let refunds = match &body.refund {
             Some(credited) => Some(Box::new(self.invoice(bills, bills.find(bill.payer.as_str(), credited.number)?)?)),
             None => None,
@@ -107,7 +107,7 @@ impl BillReader {
         let mut amends = AmendedBills::default();
         if has_dated_discount(&body) {
             let earlier = bills.listed.iter().filter(|other| other.payer == bill.payer && other.number < bill.number);
-            let earlier = earlier.map(|other| bills.month.body(other, context.catalogues.as_ref(), &mut self.writers));
+            let earlier = earlier.map(|other| bills.month.body(other, context.catalogues.as_ref(), &mut self.memory));
             amends.fee_shares = fee_shares(&body, &earlier.collect::<Option<Vec<_>>>()?);
         }
         let hash = body.catalogue.hash;

@@ -345,10 +345,17 @@ impl Internal for InternalService {
         let request = request.into_inner();
         let (roots, cycle) = (accounts_in(&request.roots)?, CycleId::from_ordinal(request.cycle));
         let after = accounts_in(Some(request.after).filter(|after| !after.is_empty()).as_slice())?.pop();
-        let RootsRequest { details, counts_plain, counts_only, .. } = request;
+        let RootsRequest { details, counts_plain, counts_only, listed_open, .. } = request;
         let page = (request.most > 0).then_some(Page { after, most: request.most as usize, search: request.search });
-        let asked =
-            RosterQuery { roots, page, cycle: cycle.filter(|_| request.cycle > 0), details, counts_plain, counts_only };
+        let asked = RosterQuery {
+            roots,
+            page,
+            cycle: cycle.filter(|_| request.cycle > 0),
+            details,
+            counts_plain,
+            counts_only,
+            listed_open,
+        };
         let freshness = request.at_least.map_or(Freshness::Linearizable, Freshness::AtLeast);
         let part = roster::here(&self.0, ShardId(request.shard), &asked, freshness).await?;
         Ok(Response::new(roster::part_out(part)))

@@ -9,7 +9,9 @@ use prometheus::{CounterVec, GaugeVec, Opts, Registry, TextEncoder};
 use reckoner_raft::group::{Group, Role};
 use reckoner_raft::store::disk::Space;
 use reckoner_shard::base::time::{DAY, Timestamp};
-use reckoner_shard::base::work_counts::{CONTRACT_COMPILATIONS, CONTRACT_PARSES, CONTRACT_SERIALISATIONS};
+use reckoner_shard::base::work_counts::{
+    BILL_READS, CONTRACT_COMPILATIONS, CONTRACT_PARSES, CONTRACT_SERIALISATIONS, PLAN_EXPANSIONS, RATINGS,
+};
 use reckoner_shard::machine::limits::Limit;
 use tokio::time::timeout;
 
@@ -138,6 +140,10 @@ fn node(page: &mut Page, context: &Context) {
     for (operation, count) in counts {
         let help = "Whole contracts that the node has parsed, serialised or compiled";
         page.set("reckoner_contract_operations_total", help, &[("operation", operation)], count.get() as f64);
+    }
+    for (operation, count) in [("rate", &RATINGS), ("expand_plans", &PLAN_EXPANSIONS), ("read_bill", &BILL_READS)] {
+        let help = "Cycles that the node has rated, and the plan expansions and issued bills that this took";
+        page.set("reckoner_rating_operations_total", help, &[("operation", operation)], count.get() as f64);
     }
 }
 
@@ -324,7 +330,7 @@ fn survey(page: &mut Page, shard: &str, survey: &Survey) {
     set("reckoner_series", "Usage series in the shard (leader only)", survey.totals.counters);
     set(
         "reckoner_customers_plain",
-        "Plain customers, which have a single account on shared terms and are billed in bulk (leader only)",
+        "Customers for which nothing but the next close can become due (leader only)",
         survey.totals.plain,
     );
     set(

@@ -83,22 +83,16 @@ async fn survey_all(context: &Arc<Context>) -> BTreeMap<ShardId, Survey> {
 
 impl Survey {
     fn add(&mut self, view: &View, data: &SlotData, now: Timestamp, catalogues: &Catalogues) {
-        let cohorts =
-            data.roots.cohorts().map(|(own, size)| (own.until, own.until.end(), own.cut.is_some(), own.grace, size));
-        let active = data.roots.not_plain().map(|(_, root)| (root, root.closing().unwrap_or(root.open())));
-        let exceptions = active.filter(|(root, cycle)| !root.is_after_end(*cycle)).filter_map(|(root, cycle)| {
-            Some((cycle, root.calendar().instants(cycle).until, root.closing().is_some(), root.settings()?.grace, 1))
-        });
         let mut oldest = CycleId::LAST;
-        for (cycle, end, is_closing, grace, customers) in cohorts.chain(exceptions) {
-            let state = match now.0.saturating_sub(end.0) {
-                _ if is_closing => 3,
+        for (standing, customers) in data.roots.standings().iter().filter(|(standing, _)| !standing.has_ended()) {
+            let state = match now.0.saturating_sub(standing.ends_at.0) {
+                _ if standing.is_cut => 3,
                 ..0 => 0,
-                since_end if since_end < grace.nanoseconds() + OVERDUE_NS => 1,
+                since_end if since_end < standing.grace.nanoseconds() + OVERDUE_NS => 1,
                 _ => 2,
             };
             self.cycles[state] += u64::from(customers);
-            oldest = oldest.min(cycle);
+            oldest = oldest.min(standing.unissued);
         }
         for root in maybe_unpriced(view, data, oldest, catalogues) {
             self.unpriced += unpriced_series(view, data.roots[root].name(), now, catalogues);

@@ -17,6 +17,7 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::base::vat_id::vat_id;
 use reckoner_shard::contract::document::{ANY_CUSTOMER, ContractDocument, SubscriptionDocument};
+use reckoner_shard::contract::holdings::memo::Memo;
 use reckoner_shard::contract::shared::document::SharedContractDocument;
 use reckoner_shard::machine::command::Enrolment;
 use reckoner_shard::machine::customers::enrolment::MAIN_SUBSCRIPTION;
@@ -32,8 +33,12 @@ use crate::routing::context::Context;
 /// Different terms in one call. Each is validated by itself.
 const TERMS_MAX: usize = 2_000;
 
+/// Validated terms that came from a catalogue alone, by that catalogue and their [`TermsKey`]. Each sign-up is a call of
+/// its own, and most have the terms of an earlier one.
+static VALIDATED: Memo<Enrolment> = Memo::new();
+
 /// The billing terms of a row. An empty text is not set.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Terms<'r> {
     pub catalogue: &'r str,
     pub contract: &'r str,
@@ -45,7 +50,7 @@ pub struct Terms<'r> {
 }
 
 /// The facts about a profile that e-invoice validation depends on.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct BuyerClass {
     country: String,
     missing: [bool; 5],
@@ -120,11 +125,25 @@ impl<'r> TermsTable<'r> {
         }
         let wave = Some(terms.wave).filter(|name| !name.is_empty()).map(WaveName::new).transpose();
         let wave = wave.map_err(|error| Refusal::new(Reason::InvalidValue, error.to_string()))?;
-        let (contract, cycles) = (self.contract_of(terms, &catalogue, first)?, terms.cycles);
-        let items = contract.as_ref().map_or(0, |contract| contract.clauses.len() + contract.subscriptions.len());
-        let size = catalogue.skus().len() + items;
-        let check = move || Ok(enrolment_of(&catalogue, contract, &profile, cycles));
-        let position = texts::by_size(self.context, size, check).await?.map(|enrolment| {
+        let shared_key =
+            blake3::Hasher::new().update(&catalogue.hash).update(format!("{key:?}").as_bytes()).finalize().into();
+        let is_shared = !self.contracts.contains_key(terms.contract);
+        let enrolment = match VALIDATED.get(&shared_key).filter(|_| is_shared) {
+            Some(known) => Ok(Enrolment::clone(&known)),
+            None => {
+                let (contract, cycles) = (self.contract_of(terms, &catalogue, first)?, terms.cycles);
+                let items =
+                    contract.as_ref().map_or(0, |contract| contract.clauses.len() + contract.subscriptions.len());
+                let size = catalogue.skus().len() + items;
+                let check = move || Ok(enrolment_of(&catalogue, contract, &profile, cycles));
+                let checked = texts::by_size(self.context, size, check).await?;
+                if let Some(valid) = checked.as_ref().ok().filter(|_| is_shared) {
+                    VALIDATED.insert(shared_key, Arc::new(valid.clone()), valid.contract.as_ref().map_or(0, Vec::len));
+                }
+                checked
+            }
+        };
+        let position = enrolment.map(|enrolment| {
             self.enrolments.push(Enrolment { wave, ..enrolment });
             self.enrolments.len() - 1
         });

@@ -141,7 +141,7 @@ async fn prepare(
     // A day far ahead is priced from the newest cycle that counts.
     let catalogue = newest_catalogue(context, &view, &hierarchy).await?;
     let counting = cycles.counting(view.stamp).last().unwrap_or(cycles.open);
-    let source = billing::source(context, &view, root, cycle.clamp(cycles.open, counting), FoldScope::Balances).await?;
+    let source = billing::source(context, &view, root, cycle.clamp(cycles.open, counting), FoldScope::Quote).await?;
     let is_over = cycle < hierarchy.calendar.cycle_of(today);
     catalogues_of(context, &view).await;
     let (blobs, root, is_paid_first) = (context.catalogues.clone(), root.clone(), wanted.after_payment);

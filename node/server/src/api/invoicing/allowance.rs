@@ -13,7 +13,6 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::body::bill::{BillBody, Source};
 use reckoner_shard::billing::input::FoldError;
-use reckoner_shard::billing::invoicing::difference::after;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::contract::subscription_history::SubscriptionHistory;
 use reckoner_shard::machine::authorization::rater::{MERGED_COUNTERS_MIN, Rater};
@@ -60,7 +59,7 @@ pub(crate) async fn totals(context: &Arc<Context>, request: CycleTotalsRequest) 
     let source = billing::source(context, &view, &root, cycle, FoldScope::Balances).await?;
     drop(view);
     let summarize = move |source: &billing::Source| {
-        let rater = Rater::new(after(source.fold.input(), &source.earlier), now).merging(MERGED_COUNTERS_MIN);
+        let rater = Rater::of(&source.fold, &source.earlier, now).merging(MERGED_COUNTERS_MIN);
         let (totals, mut reply) = (rater.totals().map_err(broken)?, CycleTotalsReply::default());
         (reply.cycle, reply.position) = (cycle.to_string(), Some(position));
         reply
@@ -127,7 +126,7 @@ fn remainders(
     request: &AllowanceRequest,
     now: Timestamp,
 ) -> Result<AllowanceReply, ApiError> {
-    let rater = &Rater::new(after(source.fold.input(), &source.earlier), now);
+    let rater = &Rater::of(&source.fold, &source.earlier, now);
     let user = AccountId::new(&request.account).ok().and_then(|account| rater.user(&account));
     if user.is_none() && !request.account.is_empty() {
         let detail = format!("this customer has no account '{:.128}'", request.account);

@@ -1,6 +1,6 @@
 //! The close of a cycle for all customers, as one call with progress. It only cuts and looks; the cycle clocks make the
-//! bills. It keeps nothing that matters, so another node goes on where it stopped. Plain customers are cut and counted
-//! by slot, and only exceptions one by one.
+//! bills. It keeps nothing that matters, so another node goes on where it stopped. Customers are counted by slot, and
+//! only those that are cut next are listed. A shard of machine version 3 lists its exceptions, and cuts the rest by slot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,10 +9,11 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use reckoner_sdk::proto::{CloseLeft, CloseProgress};
 use reckoner_sdk::task;
-use reckoner_shard::base::id::{AccountId, ShardId, Slot};
+use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::rules::{Feature, supports};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
+use reckoner_shard::machine::command::{CUTS_MAX, Command, CommandOutcome, Done};
 use reckoner_shard::placement::slot_of;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
@@ -21,7 +22,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::numbers;
 use crate::base::error::{ApiError, refusal_out};
 use crate::base::internal::{LostBillsReply, PlainSlot};
-use crate::drive::invoicing::cycle_clock::{PLAIN_AHEAD, PLAIN_SLOTS_MAX, compactions, enough};
+use crate::drive::invoicing::cycle_clock::{PLAIN_AHEAD, PLAIN_SLOTS_MAX, compactions, cut_commands, enough};
 use crate::peers::contents;
 use crate::routing::context::Context;
 use crate::routing::lost_bills;
@@ -39,8 +40,8 @@ const REST_A_ROW: Duration = Duration::from_micros(10);
 /// The same while plain customers are left: no list can end the run before those are billed.
 const EARLY_REST_A_ROW: Duration = Duration::from_micros(250);
 
-/// Cuts of one entry.
-const CUTS_MAX: usize = 256;
+/// Cuts of one entry under machine version 3.
+const SINGLE_CUTS_MAX: usize = 256;
 
 /// Each round of cutoffs lists all exceptions, so a large shard has larger rounds.
 const ROUNDS_MAX: usize = 16;
@@ -90,14 +91,20 @@ impl BillRun {
             let begun = Instant::now();
             let rows = u32::try_from(exceptions.customers).unwrap_or(u32::MAX);
             let lists = listed_at.is_none_or(|at| !exceptions.done && at + rest * rows <= begun);
-            let asked =
-                RosterQuery { cycle: Some(self.cycle), counts_plain: true, counts_only: !lists, ..Default::default() };
+            let listed_open = PLAIN_AHEAD.saturating_add(self.refusals.roots.len().try_into().unwrap_or(u32::MAX));
+            let (cycle, counts_only) = (Some(self.cycle), !lists);
+            let asked = RosterQuery { cycle, counts_plain: true, listed_open, counts_only, ..Default::default() };
             let parts = roster::all(&self.context, &asked, |_| Freshness::Linearizable).await?;
+            // From machine version 4 on, the counts leave out other customers each time.
+            if !lists && parts.iter().any(has_one_close) {
+                listed_at = None;
+                continue;
+            }
             let hindered = self.context.disks.hinders_bills(self.context.node, &self.context.voters());
             let hindered = hindered.or_else(|| numbers::is_blocking(&self.context).then(|| PAUSED.to_owned()));
             if lists {
                 exceptions = self.of_exceptions(&parts, hindered.as_deref());
-                listed_at = Some(begun);
+                listed_at = Some(begun).filter(|_| !parts.iter().any(has_one_close));
             }
             let plain = self.of_plain(&parts, hindered.as_deref());
             rest = if plain.done { REST_A_ROW } else { EARLY_REST_A_ROW };
@@ -154,19 +161,27 @@ impl BillRun {
         Ok(())
     }
 
-    /// Plain customers that are left are told by their number.
+    /// Counted customers that are left are told by their number.
     fn of_plain(&self, parts: &[Part], hindered: Option<&str>) -> CloseProgress {
         let mut progress = CloseProgress::default();
         let sum = |count: fn(&PlainSlot) -> u64| parts.iter().flat_map(|part| &part.plain).map(count).sum::<u64>();
         let (open, cut, behind) = (sum(|own| own.open.into()), sum(|own| own.cut.into()), sum(|own| own.behind.into()));
         (progress.issued, progress.shadow_bills) = (sum(|slot| slot.issued.into()), sum(|slot| slot.shadow_bills));
         progress.bills = sum(|slot| slot.bills) - progress.shadow_bills;
-        progress.customers = open + cut + behind + progress.issued;
+        let running = sum(|slot| slot.running.into());
+        progress.customers = open + cut + behind + running + progress.issued;
         progress.done = cut == 0 && (open == 0 || self.refusals.plain.is_some());
         let older = format!("a cycle before {} is not closed; close that cycle first", self.cycle);
         for (customers, why) in [
-            (open + cut, self.refusals.plain.clone().unwrap_or_else(|| waits("plain customers", hindered))),
+            (open + cut, self.refusals.plain.clone().unwrap_or_else(|| waits("further customers", hindered))),
             (behind, Refusal::new(Reason::CloseOldestFirst, older)),
+            (
+                running,
+                Refusal::new(
+                    Reason::CycleRunning,
+                    format!("cycle {} has not ended; close it after it ends", self.cycle),
+                ),
+            ),
         ] {
             let left = CloseLeft { customer: String::new(), customers, refusal: Some(refusal_out(&why)) };
             progress.left.extend((customers > 0).then_some(left));
@@ -174,7 +189,7 @@ impl BillRun {
         progress
     }
 
-    /// Exceptions that are left are told by their names.
+    /// Listed customers that are left are told by their names.
     fn of_exceptions(&self, parts: &[Part], hindered: Option<&str>) -> CloseProgress {
         let mut progress = CloseProgress { done: true, ..CloseProgress::default() };
         for row in parts.iter().flat_map(|part| &part.rows).filter(|row| row.standing != CycleStage::None) {
@@ -211,18 +226,20 @@ impl BillRun {
         let open = part.rows.iter().filter(|row| row.standing == CycleStage::Open).map(|row| &row.root);
         let open: Vec<AccountId> = open.filter(|root| !self.refusals.roots.contains_key(*root)).cloned().collect();
 
-        // A customer is unpacked from its cutoff until its bills are issued.
-        let waiting = part.rows.iter().filter(|row| row.standing == CycleStage::Cut).count();
+        // A customer is decoded from its cutoff until its bills are issued.
+        let counted = part.plain.iter().filter(|_| has_one_close(part)).map(|slot| slot.cut as usize).sum::<usize>();
+        let waiting = counted + part.rows.iter().filter(|row| row.standing == CycleStage::Cut).count();
         let room = (PLAIN_AHEAD as usize).max(part.rows.len() / ROUNDS_MAX).saturating_sub(waiting);
-        for roots in open.chunks(CUTS_MAX).take(room.div_ceil(CUTS_MAX)) {
-            refusals.roots.extend(self.cut_roots(part.shard, roots).await?);
+        let batch = if has_one_close(part) { CUTS_MAX } else { SINGLE_CUTS_MAX };
+        for roots in open.chunks(batch).take(room.div_ceil(batch)) {
+            refusals.roots.extend(self.cut_roots(part, roots).await?);
         }
         Ok(refusals)
     }
 
     async fn cut_plain(&self, part: &Part) -> Result<Option<Refusal>, ApiError> {
         let room = PLAIN_AHEAD.saturating_sub(part.plain.iter().map(|own| own.cut).sum());
-        let open = part.plain.iter().filter(|own| own.open > 0 && own.cut == 0);
+        let open = part.plain.iter().filter(|slot| slot.open > 0 && slot.cut == 0 && !has_one_close(part));
         let slots = enough(open.clone().map(|own| own.open as usize), room as usize).min(PLAIN_SLOTS_MAX);
         let cut = |own: &PlainSlot| Command::CutPlain { slot: Slot(own.slot as u16), cycle: self.cycle, manual: true };
         let commands: Vec<Command> = open.take(slots).map(cut).collect();
@@ -237,11 +254,15 @@ impl BillRun {
     }
 
     /// Answers those that are refused for good.
-    async fn cut_roots(&self, shard: ShardId, roots: &[AccountId]) -> Result<Vec<(AccountId, Refusal)>, ApiError> {
-        let cut = |root: &AccountId| Command::Cut { root: root.clone(), cycle: self.cycle, manual: true };
-        let commands: Vec<Command> = roots.iter().map(cut).collect();
+    async fn cut_roots(&self, part: &Part, roots: &[AccountId]) -> Result<Vec<(AccountId, Refusal)>, ApiError> {
+        let (shard, cuts) = (part.shard, roots.iter().map(|root| (root.clone(), self.cycle)));
+        let commands = cut_commands(part.machine, cuts.collect(), true);
         let (outcomes, position) = shard_client::execute(&self.context, shard, &commands).await?;
-        let refused = roots.iter().zip(outcomes).filter_map(|(root, own)| Some((root.clone(), refusal_of(own)?)));
+        let refused = (0..).zip(outcomes).flat_map(|(at, outcome)| match outcome {
+            CommandOutcome::Done(Done::Cuts(refused)) => refused,
+            outcome => Vec::from_iter(refusal_of(outcome).map(|refusal| (at, refusal))),
+        });
+        let refused = refused.filter_map(|(at, refusal)| Some((roots.get(at as usize)?.clone(), refusal)));
         let mut refused: Vec<(AccountId, Refusal)> = refused.filter(|(_, own)| !own.reason.heals()).collect();
         if refused.is_empty() {
             return Ok(refused);
@@ -254,6 +275,10 @@ impl BillRun {
         refused.retain(|(root, _)| !busy.contains(root));
         Ok(refused)
     }
+}
+
+fn has_one_close(part: &Part) -> bool {
+    supports(part.machine, Feature::OneClose)
 }
 
 fn sum(plain: CloseProgress, exceptions: &CloseProgress) -> CloseProgress {

@@ -43,7 +43,9 @@ pub async fn one(
     cycle: CycleId,
     deadline: Instant,
 ) -> Result<CloseReply, ApiError> {
-    let cut = Command::Cut { root: root.clone(), cycle, manual: true };
+    let slot = slot_of(root.as_str());
+    let read = shard_client::read(context, shard_client::shard_of(context, slot)?, Some(slot), Freshness::AtLeast(0));
+    let cut = Command::cut(read.await?.view.machine, root.clone(), cycle, true);
     made(context, root, cycle, &cut, deadline).await
 }
 
@@ -129,19 +131,25 @@ pub(super) async fn made(
 ) -> Result<CloseReply, ApiError> {
     // The command is repeated while its cycle has to be recalled into memory or other bills are ahead of it.
     let slot = slot_of(root.as_str());
-    let mut was_busy = true;
+    let (mut command, mut was_busy) = (command.clone(), true);
     let (mut read, index, ended_grace) = loop {
         let (shard, outcomes, position) =
-            shard_client::execute_in(context, slot, std::slice::from_ref(command)).await?;
+            shard_client::execute_in(context, slot, std::slice::from_ref(&command)).await?;
         let read = read_on(context, root, (shard, position)).await?;
         match outcomes.into_iter().next() {
             Some(CommandOutcome::Done(Done::Cut { index, ended_grace, .. })) => break (read, index, ended_grace),
-            // It was closed so long ago that it has left memory.
+            // It is closed, and has left memory.
             Some(CommandOutcome::Done(Done::Unchanged)) => break (read, 0, false),
             Some(CommandOutcome::Refused(refusal))
                 if refusal.reason == Reason::ResourceExhausted && Instant::now() < deadline =>
             {
-                recall::recall(context, root, cycle).await?;
+                match command {
+                    // The shard has been upgraded meanwhile.
+                    Command::Cut { .. } | Command::CutDue { .. } => {
+                        command = Command::cut(read.2.machine, root.clone(), cycle, true)
+                    }
+                    _ => recall::recall(context, root, cycle).await?,
+                }
             }
             Some(CommandOutcome::Refused(refusal)) => {
                 // Other bills of the hierarchy are on their way: their turn is a matter of moments, and may just have

@@ -13,13 +13,12 @@ use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::print_scaled;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::invoicing::cycle::Phase;
-use reckoner_shard::machine::customers::roots::Root;
 use reckoner_shard::machine::invoicing::archive::read_archive;
 use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::invoicing::fold_source::FoldCounter;
-use reckoner_shard::machine::plain::issued_month::IssuedMonth;
-use reckoner_shard::machine::plain::plain_fold::PlainWriters;
+use reckoner_shard::machine::pages::issued_month::IssuedMonth;
 use reckoner_shard::machine::query::{UsageLine, View};
+use reckoner_shard::machine::record::customer::Customer;
 use reckoner_shard::machine::state::{Blobs, MeterRow};
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::catalogue::Catalogue;
@@ -93,21 +92,21 @@ pub(super) async fn with_lines<T: Send + 'static>(
     done.await.map_err(|lost| ApiError::unavailable(lost.to_string()))?
 }
 
-/// All counters of a plain customer in a cycle whose pages are at hand. `None` where they have to be read by [`get`].
-pub(in crate::api) fn of_plain(
+/// All counters of a customer in a cycle whose pages are at hand. `None` where they have to be read by [`get`].
+pub(in crate::api) fn with_pages(
     (view, blobs): (&View, &dyn Blobs),
     month: &IssuedMonth<'_>,
-    root: &Root,
-    writers: &mut PlainWriters,
+    root: &Customer,
 ) -> Option<Vec<UsageCounter>> {
-    let (cycle, plain) = (month.cycle(), root.plain()?);
-    let mut lines = view.usage(&plain.name, cycle).ok()?;
-    if cycle < plain.until {
-        let (catalogue, [on_time, late]) = month.archived_counters(root, blobs, writers)?;
+    let (cycle, name) = (month.cycle(), root.name());
+    let mut lines = view.usage(name, cycle).ok()?;
+    if cycle < root.closing().unwrap_or(root.open()) {
+        let (catalogue, [on_time, late]) =
+            month.archived_counters(name, blobs).filter(|_| cycle < root.oldest_in_memory())?;
         put_back(&mut lines, on_time, &catalogue, false);
         put_back(&mut lines, late, &catalogue, true);
     }
-    let out = |line| counters_out(line, view.meter_row(&plain.name, &line.meter), cycle, root.calendar());
+    let out = |line| counters_out(line, view.meter_row(name, &line.meter), cycle, root.calendar());
     Some(lines.iter().flat_map(out).collect())
 }
 

@@ -10,9 +10,9 @@ use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::body::bill::bill_number;
 use reckoner_shard::billing::body::codec;
 use reckoner_shard::billing::invoicing::kind::Kind;
-use reckoner_shard::machine::customers::roots::Root;
-use reckoner_shard::machine::plain::issued_month::{IssuedMonth, MonthPages};
-use reckoner_shard::machine::plain::plain_fold::PlainWriters;
+use reckoner_shard::machine::pages::issued_month::ReaderMemory;
+use reckoner_shard::machine::pages::issued_month::{IssuedMonth, MonthPages};
+use reckoner_shard::machine::record::customer::Customer;
 use reckoner_shard::machine::state::Blobs;
 
 use super::slots::SlotScan;
@@ -44,9 +44,9 @@ pub async fn read(
 }
 
 fn customers_of(scan: &SlotScan, caller: &Caller, cycle: CycleId, request: &BillsPartRequest) -> Vec<CustomerBills> {
-    let (mut customers, mut writers, mut bytes) = (Vec::new(), PlainWriters::default(), 0);
+    let (mut customers, mut memory, mut bytes) = (Vec::new(), ReaderMemory::default(), 0);
     for data in scan.slots() {
-        let mut roots: Vec<&Root> = data.roots.iter().filter(|root| caller.may_see(root.name().as_str())).collect();
+        let mut roots: Vec<&Customer> = data.roots.iter().filter(|root| caller.may_see(root.name().as_str())).collect();
         if roots.is_empty() {
             continue;
         }
@@ -60,15 +60,13 @@ fn customers_of(scan: &SlotScan, caller: &Caller, cycle: CycleId, request: &Bill
                 continue;
             }
             let is_small = root.series() <= SERIES_MAX && bytes <= PART_BYTES_MAX;
-            let bills = is_small.then(|| bills_of(scan, &month, (root, request.with_shadow), &mut writers)).flatten();
+            let bills = is_small.then(|| bills_of(scan, &month, (root, request.with_shadow), &mut memory)).flatten();
             let own = bills.unwrap_or(CustomerBills { is_omitted: true, ..CustomerBills::default() });
             let documents = own.contracts.iter().chain([&own.hierarchy]);
             bytes += own.bills.iter().map(|bill| &bill.body).chain(documents).map(|own| own.len()).sum::<usize>();
 
             let source = (scan.view(), scan.context.catalogues.as_ref() as &dyn Blobs);
-            let usage = (request.with_usage && is_small)
-                .then(|| counters::of_plain(source, &month, root, &mut writers))
-                .flatten();
+            let usage = (request.with_usage && is_small).then(|| counters::with_pages(source, &month, root)).flatten();
             bytes += usage.iter().flatten().map(|own| own.encoded_len()).sum::<usize>();
             customers.push(CustomerBills {
                 has_usage: usage.is_some(),
@@ -87,12 +85,12 @@ fn customers_of(scan: &SlotScan, caller: &Caller, cycle: CycleId, request: &Bill
 fn bills_of(
     scan: &SlotScan,
     month: &IssuedMonth<'_>,
-    (root, with_shadow): (&Root, bool),
-    writers: &mut PlainWriters,
+    (root, with_shadow): (&Customer, bool),
+    memory: &mut ReaderMemory,
 ) -> Option<CustomerBills> {
     let mut own = CustomerBills::default();
     for bill in month.bills(root)?.into_iter().filter(|bill| with_shadow || !bill.is_shadow) {
-        let body = month.bytes(&bill, scan.context.catalogues.as_ref(), writers)?;
+        let body = month.bytes(&bill, scan.context.catalogues.as_ref(), memory)?;
         let recipient = match bill.kind {
             Kind::Void | Kind::Refund | Kind::Correction => codec::decode(&body)
                 .map(|body| scan.view().taxed_recipient(&body, issued::recipient_number(&body, bill.number)))
@@ -115,7 +113,7 @@ fn bills_of(
         let contracts = month.contracts(root)?;
         own.contracts = contracts.iter().map(|version| version.json().into_owned().into()).collect();
     }
-    if !own.bills.is_empty() && !root.calendar().is_default() || with_shadow && root.settings().is_some() {
+    if !own.bills.is_empty() && !root.calendar().is_default() || with_shadow && !root.settings().is_single() {
         own.hierarchy = root.hierarchy().document(Some(month.cycle())).canonical().into();
     }
     Some(own)

@@ -1,4 +1,4 @@
-//! The effect of proposed documents on some slots. Plain customers are priced in bulk under a proposed catalogue. Every
+//! The effect of proposed documents on some slots. Customers on standard contracts are priced in bulk under a proposed catalogue. Every
 //! other customer is priced by itself, as for a page of `Documents.Effect`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,10 +11,10 @@ use reckoner_sdk::proto::{EffectPartRequest, EffectRow, EffectSummary};
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::plain::issued_month::{IssuedMonth, MonthPages};
-use reckoner_shard::machine::plain::plain_fold::PlainWriters;
-use reckoner_shard::machine::plain::plain_forecast::Forecaster;
-use reckoner_shard::machine::plain::plain_root::PlainRoot;
+use reckoner_shard::machine::invoicing::batch_rater::BatchRater;
+use reckoner_shard::machine::invoicing::forecast::Forecaster;
+use reckoner_shard::machine::pages::issued_month::{IssuedMonth, MonthPages};
+use reckoner_shard::machine::record::customer::Customer;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
@@ -73,7 +73,7 @@ struct ProposedPrices {
     cycle: CycleId,
     current: BTreeMap<Hash, bytes::Bytes>,
     /// By the current version and the start of the proposed one. `None`: it does not compile.
-    compiled: BTreeMap<(Hash, CycleId), Option<Catalogue>>,
+    compiled: BTreeMap<(Hash, CycleId), Option<Arc<Catalogue>>>,
 }
 
 impl ProposedPrices {
@@ -81,18 +81,18 @@ impl ProposedPrices {
     fn effect_on(
         &mut self,
         forecaster: &mut Forecaster<'_>,
-        plain: &PlainRoot,
+        customer: &Customer,
         issued: &IssuedMonth<'_>,
     ) -> Option<Vec<EffectRow>> {
-        let month = forecaster.month(plain, issued)?;
-        let (hash, name) = (month.catalogue_hash(), &plain.name);
-        let before = forecaster.price(&month, &*forecaster.blobs.catalogue(&hash)?)?;
-        let Some(proposed) = self.proposal.catalogue_for(name, &plain.profile.catalogue) else {
+        let month = forecaster.month(customer, issued)?;
+        let (hash, name) = (month.catalogue_hash, customer.name());
+        let before = forecaster.price(&month, &forecaster.blobs.catalogue(&hash)?)?;
+        let Some(proposed) = self.proposal.catalogue_for(name, &customer.settings().catalogue) else {
             return Some(effect_rows(name, &before, &before));
         };
         let compiled = self.compiled.entry((hash, proposed.effective)).or_insert_with(|| {
             let current = CatalogueDocument::from_json(self.current.get(&hash)?).ok()?;
-            Catalogue::read(&as_of(proposed, &current, self.cycle)).ok()
+            Catalogue::read(&as_of(proposed, &current, self.cycle)).ok().map(Arc::new)
         });
         Some(effect_rows(name, &before, &forecaster.price(&month, compiled.as_ref()?)?))
     }
@@ -100,19 +100,19 @@ impl ProposedPrices {
 
 /// The effect on the customers that can be priced in bulk, and the names of all others that the documents apply to.
 fn in_bulk(scan: &SlotScan, prices: &mut ProposedPrices, top: usize) -> (EffectSummary, Vec<AccountId>) {
-    let (mut sum, mut others, writers) = (EffectSummary::default(), Vec::new(), &mut PlainWriters::default());
+    let (mut sum, mut others, rater) = (EffectSummary::default(), Vec::new(), &mut BatchRater::default());
     let (contents, blobs) = (|id: &_| scan.content(id), scan.context.catalogues.as_ref());
     let (proposal, cycle) = (prices.proposal.clone(), prices.cycle);
     for data in scan.slots() {
         let pages = MonthPages::read(data, cycle, &contents);
-        let (issued, mut forecaster) = (pages.by_customer(), Forecaster { view: scan.view(), data, blobs, writers });
+        let (issued, mut forecaster) = (pages.by_customer(), Forecaster { view: scan.view(), data, blobs, rater });
         for root in data.roots.iter() {
             let (name, catalogue) = (root.name().as_str(), data.catalogues[usize::from(root.catalogue())].as_str());
             if !proposal.concerns(name, catalogue) || scan.state(root, cycle) == CycleState::Absent {
                 continue;
             }
-            let plain = root.plain().filter(|_| !proposal.has_documents_of(name));
-            match plain.and_then(|plain| prices.effect_on(&mut forecaster, plain, &issued)) {
+            let unchanged = Some(root).filter(|_| !proposal.has_documents_of(name));
+            match unchanged.and_then(|root| prices.effect_on(&mut forecaster, root, &issued)) {
                 Some(rows) => add_customer(&mut sum, rows, top),
                 None => others.push(root.name().clone()),
             }

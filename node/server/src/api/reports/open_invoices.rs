@@ -13,7 +13,7 @@ use reckoner_shard::base::id::{AccountId, Currency, Slot};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::ledger::{Item, ItemKey};
-use reckoner_shard::machine::plain::issued_month::MonthPages;
+use reckoner_shard::machine::pages::issued_month::MonthPages;
 
 use super::slots::{LEDGER_PART_CUSTOMERS, SlotScan, keep_first};
 use crate::api::receivables::books_wire::optional;

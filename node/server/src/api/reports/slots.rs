@@ -12,9 +12,9 @@ use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::invoicing::cycle::newest_counting;
-use reckoner_shard::machine::customers::roots::Root;
 use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::record::customer::Customer;
 use reckoner_shard::machine::state::SlotData;
 use reckoner_shard::placement::SLOTS;
 
@@ -28,8 +28,8 @@ use crate::store::bills::BillStore as _;
 /// Payers in a list, by default and at most.
 const TOP: (u32, u32) = (10, 100);
 
-/// An exception counts as so many plain customers: it is computed by itself.
-const EXCEPTION_WEIGHT: usize = 20;
+/// A customer that is not quiet counts as so many others, since it is usually computed by itself.
+const ACTIVE_WEIGHT: usize = 20;
 
 /// Customers of one part of a report that reads only ledgers: about a tenth of a second of work.
 pub const LEDGER_PART_CUSTOMERS: usize = 200_000;
@@ -73,7 +73,7 @@ impl SlotScan {
         let (mut slots, mut weight) = (Vec::new(), 0);
         for slot in (first..end as u16).map(Slot).take_while(|slot| read.view.check_owned(*slot).is_ok()) {
             let roots = read.view.slot(slot).map(|data| &data.roots);
-            weight += roots.map_or(0, |own| own.len() + own.not_plain().count() * EXCEPTION_WEIGHT);
+            weight += roots.map_or(0, |all| all.len() + (all.len() - all.standings().quiet as usize) * ACTIVE_WEIGHT);
             slots.push(slot);
             if weight >= customers {
                 break;
@@ -112,7 +112,7 @@ impl SlotScan {
     }
 
     /// Where a customer's cycle stands, as lists of customers report it.
-    pub fn state(&self, root: &Root, cycle: CycleId) -> CycleState {
+    pub fn state(&self, root: &Customer, cycle: CycleId) -> CycleState {
         let (open, first) = (root.open(), root.first());
         if cycle < first
             || root.is_after_end(cycle)

@@ -1,4 +1,4 @@
-//! The summary of a cycle for some slots. Plain customers and closed cycles are read in bulk. Every other customer is
+//! The summary of a cycle for some slots. Closed cycles and simple estimates are read in bulk. Every other customer is
 //! estimated by itself, as for a caller who asks about it.
 
 use std::sync::Arc;
@@ -8,11 +8,12 @@ use reckoner_sdk::customers::CycleState;
 use reckoner_sdk::proto::{CycleSummary, SummaryPartRequest};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::customers::roots::Root;
-use reckoner_shard::machine::plain::issued_month::{IssuedMonth, MonthPages};
-use reckoner_shard::machine::plain::plain_fold::PlainWriters;
-use reckoner_shard::machine::plain::plain_forecast::Forecaster;
+use reckoner_shard::machine::invoicing::batch_rater::BatchRater;
+use reckoner_shard::machine::invoicing::forecast::Forecaster;
+use reckoner_shard::machine::pages::issued_month::ReaderMemory;
+use reckoner_shard::machine::pages::issued_month::{IssuedMonth, MonthPages};
 use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::record::customer::Customer;
 use reckoner_shard::machine::state::Blobs;
 
 use super::slots::{CUSTOMER_PATIENCE, CUSTOMERS_AT_ONCE, SlotScan, top_in};
@@ -58,12 +59,13 @@ fn with_names(mut summary: CycleSummary, scan: &SlotScan) -> CycleSummary {
 
 /// The totals of the customers that can be read in bulk, and the empty totals of all others.
 fn in_bulk(scan: &SlotScan, cycle: CycleId, by_service: bool, top: usize) -> (SummaryTotals, Vec<CustomerTotals>) {
-    let (mut totals, mut others, writers) = (SummaryTotals::new(top), Vec::new(), &mut PlainWriters::default());
+    let (mut totals, mut others) = (SummaryTotals::new(top), Vec::new());
+    let (rater, memory) = (&mut BatchRater::default(), &mut ReaderMemory::default());
     let (contents, blobs) = (|id: &_| scan.content(id), scan.context.catalogues.as_ref());
     for data in scan.slots() {
         let pages = [cycle.previous(), cycle].map(|own| MonthPages::read(data, own, &contents));
         let months = pages.each_ref().map(MonthPages::by_customer);
-        let mut forecaster = Forecaster { view: scan.view(), data, blobs, writers };
+        let mut forecaster = Forecaster { view: scan.view(), data, blobs, rater };
         for root in data.roots.iter() {
             let state = scan.state(root, cycle);
             if state == CycleState::Absent {
@@ -72,7 +74,7 @@ fn in_bulk(scan: &SlotScan, cycle: CycleId, by_service: bool, top: usize) -> (Su
             let is_behind = root.open() < cycle;
             let empty = || CustomerTotals::new(root.name().clone(), (cycle, state), is_behind, by_service);
             let mut own = empty();
-            match from_slot(&mut forecaster, &months, root, &mut own) {
+            match from_slot(&mut forecaster, (&months, memory), root, &mut own) {
                 Some(()) => totals.add(&own, None),
                 None => others.push(empty()),
             }
@@ -84,22 +86,18 @@ fn in_bulk(scan: &SlotScan, cycle: CycleId, by_service: bool, top: usize) -> (Su
 /// `months` are the cycle before and the cycle itself.
 fn from_slot(
     forecaster: &mut Forecaster<'_>,
-    months: &[IssuedMonth<'_>; 2],
-    root: &Root,
+    (months, memory): (&[IssuedMonth<'_>; 2], &mut ReaderMemory),
+    root: &Customer,
     totals: &mut CustomerTotals,
 ) -> Option<()> {
-    let mut unbilled = match root {
-        Root::Plain(plain) => forecaster.bills(plain, &months[0])?,
-        _ if totals.state == CycleState::Issued && root.cycles().late.is_empty() => Vec::new(),
-        _ => return None,
-    };
+    let mut unbilled = forecaster.bills(root, totals.cycle)?;
     for month in months {
         for bill in month.bills(root)? {
             if bill.is_shadow {
                 unbilled.retain(|body| body.cycle != month.cycle());
                 continue;
             }
-            let body = totals.by_service.then(|| month.body(&bill, forecaster.blobs, forecaster.writers));
+            let body = totals.by_service.then(|| month.body(&bill, forecaster.blobs, memory));
             let amount = IssuedAmount { cycle: month.cycle(), kind: bill.kind, number: bill.number };
             match body {
                 Some(body) => totals.add_issued_body(amount, &body?),
@@ -107,15 +105,15 @@ fn from_slot(
             }
         }
     }
-    unbilled.retain(|body| body.cycle < root.open() || !is_shadow(forecaster.view, root, body.cycle, forecaster.blobs));
-    let first_open = root.plain().map_or(CycleId::LAST, |plain| plain.until);
-    unbilled.iter().for_each(|body| totals.add_unbilled(body, body.cycle < first_open));
+    unbilled.retain(|body| !is_shadow(forecaster.view, root, body.cycle, forecaster.blobs));
+    unbilled.iter().for_each(|body| totals.add_unbilled(body, false));
     Some(())
 }
 
 /// Shadow bills charge nobody, so a summary leaves them out, like their estimates.
-fn is_shadow(view: &View, root: &Root, cycle: CycleId, blobs: &dyn Blobs) -> bool {
-    (root.wave().is_some() || root.settings().is_some()) && view.is_shadow(root.name(), cycle, blobs) == Ok(true)
+fn is_shadow(view: &View, root: &Customer, cycle: CycleId, blobs: &dyn Blobs) -> bool {
+    (root.wave().is_some() || root.settings().live_from.is_some())
+        && view.is_shadow(root.name(), cycle, blobs) == Ok(true)
 }
 
 async fn by_itself(scan: &SlotScan, totals: &mut CustomerTotals) -> Result<(), ApiError> {

@@ -79,7 +79,7 @@ async fn look(context: &Arc<Context>, shard: &Shard, search: Search) -> Result<B
         let _turn = context.backfill_turns.acquire().await;
         let begun = Instant::now();
         let view = shard.view(None).await.map_err(closed)?.view;
-        let NamedContents { ids, lost_pages } = named(context, &view, cycle).await?;
+        let NamedContents { ids, lost_pages, .. } = named(context, &view, cycle).await?;
         drop(view);
         let missing = missing_of(context, ids).await;
         // A damaged page is not missing, and hides what it names.

@@ -182,13 +182,11 @@ async fn publish(context: &Arc<Context>, shard: &Shard, slot: Option<Slot>) -> R
     Ok(())
 }
 
-/// Customers that have ended have no open cycle. Plain ones are looked at by cohort.
+/// Customers that have ended have no open cycle.
 fn oldest_open_cycle(view: &View) -> Option<OpenCycle> {
     let of_slot = |data: &SlotData| -> Option<CycleId> {
-        let exceptions = data.roots.not_plain().filter_map(|(_, root)| {
-            Some(root.closing().unwrap_or(root.open())).filter(|cycle| !root.is_after_end(*cycle))
-        });
-        exceptions.chain(data.roots.cohorts().map(|(cohort, _)| cohort.until)).min()
+        let active = data.roots.standings().iter().filter(|(standing, _)| !standing.has_ended());
+        active.map(|(standing, _)| standing.unissued).min()
     };
     let (cycle, data) =
         view.slots.values().filter_map(|data| Some((of_slot(data)?, data))).min_by_key(|found| found.0)?;
@@ -199,7 +197,7 @@ fn oldest_open_cycle(view: &View) -> Option<OpenCycle> {
 
 fn erased_customers(view: &View) -> Vec<String> {
     let of_slots = view.slots.values().flat_map(|data| {
-        data.roots.not_plain().filter(|(number, root)| root.last().is_some() && data.is_erased(*number))
+        data.roots.numbered().filter(|(number, root)| root.last().is_some() && data.is_erased(*number))
     });
     of_slots.map(|(_, root)| root.name().to_string()).collect()
 }

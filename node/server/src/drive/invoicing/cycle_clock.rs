@@ -1,7 +1,6 @@
 //! The cycle clock: a loop beside each shard that works only on its leader. It gives a new shard its genesis, sees
 //! which cycles are due, and proposes the next step of each: cut, then billed. Every step is a small entry and harmless
 //! when repeated, so the next leader simply goes on. It also begins the comparisons of replicas that are due.
-//! On every replica, it has idle customers packed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,12 +10,13 @@ use futures::future::join_all;
 use reckoner_raft::error::Error;
 use reckoner_sdk::task;
 use reckoner_shard::base::id::{AccountId, Slot};
+use reckoner_shard::base::rules::{Feature, supports};
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use reckoner_shard::billing::invoicing::kind::Cause;
 use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::machine::command::{BilledRoot, Command, CommandOutcome};
+use reckoner_shard::machine::command::{BilledRoot, CUTS_MAX, Command, CommandOutcome, Done};
 use reckoner_shard::machine::invoicing::due::DueStep;
-use reckoner_shard::machine::plain::plain_close::PlainDue;
+use reckoner_shard::machine::v3::plain_close::PlainDue;
 use reckoner_shard::placement::slot_of;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -35,7 +35,7 @@ use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 use crate::routing::{books, recall};
 
-/// Plain customers of a shard that are cut and wait for their bills, about: enough to keep the processors busy between
+/// Customers of a shard that are cut and wait for their bills, about: enough to keep the processors busy between
 /// two looks. A cut keeps a frozen copy of its slot until it is folded, so a month is not cut all at once.
 pub const PLAIN_AHEAD: u32 = 16_384;
 
@@ -51,18 +51,15 @@ const PLAIN_ENTRY_BILLS: usize = 2_048;
 /// How soon to look again while folds run at peers. Those of this replica wake the clock when they end.
 const FOLD_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A customer is packed after it was idle for one or two such periods.
-const PACKING_PERIOD: Duration = Duration::from_secs(1);
-
 /// A step that keeps failing, as it does without a majority, is logged once in this time.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Steps of one look.
-const STEPS_MAX: usize = 1_024;
+const STEPS_MAX: usize = 3 * CUTS_MAX;
 
 /// A sweep lists all bills that are due, in case this leader has missed the end of a fold. The next one waits so long
-/// for each fold that still ran, and so four seconds at most.
-const REST_A_FOLD: Duration = Duration::from_millis(4);
+/// for each fold that still ran, and so six seconds at most.
+const REST_A_FOLD: Duration = Duration::from_millis(1);
 
 /// Pages of history that one entry makes: usage waits behind it.
 const PAGES_MAX: usize = 32;
@@ -72,7 +69,10 @@ const RECALL_RETRY: Duration = Duration::from_secs(5);
 
 /// Bytes of bills in one entry, about: usage waits behind an entry, so it stays small. One hierarchy's bills are never
 /// divided.
-const ENTRY_BYTES: usize = 64 << 10;
+const ENTRY_BYTES: usize = 256 << 10;
+
+/// Bodies share their layouts, so they take about this fraction of their length.
+const BODY_SHARE: usize = 8;
 
 pub struct CycleClock {
     context: Arc<Context>,
@@ -81,7 +81,6 @@ pub struct CycleClock {
     due: BillsDue,
     /// Before this, looks pass over the bills whose folds still run.
     sweep_at: Instant,
-    packed_at: Instant,
     warned_at: Option<Instant>,
     /// Hierarchies whose bills are folded here, and not yet by a majority.
     without_majority: Vec<AccountId>,
@@ -108,7 +107,6 @@ impl Reconcile for CycleClock {
                 versions,
                 due,
                 sweep_at,
-                packed_at: sweep_at,
                 warned_at: None,
                 without_majority,
                 thresholds,
@@ -175,10 +173,7 @@ impl CycleClock {
         if !self.shard.has_begun() && self.shard.view(Some(Slot(0))).await?.view.identity.is_some() {
             self.shard.note_begun();
         }
-        if self.packed_at.elapsed() >= PACKING_PERIOD {
-            self.shard.pack_idle_customers().await?;
-            self.packed_at = Instant::now();
-        }
+        self.context.raters.release_idle();
         if !self.shard.leads() {
             self.due.forget();
             self.shard.folds().take_ended();
@@ -244,11 +239,11 @@ impl CycleClock {
                 .extend(found.ids_retained_from.filter(|from| *from < before).map(|_| Command::ExpireIds { before }));
         }
         let (mut tasks, mut to_store, mut to_recall) = (Vec::new(), BTreeSet::new(), Vec::new());
-        let mut to_compact = Vec::new();
+        let (mut to_cut, mut to_compact) = (Vec::new(), Vec::new());
         for due in found.due {
             let (root, cycle) = (due.root, due.cycle);
             match due.step {
-                DueStep::Cut => commands.push(Command::Cut { root, cycle, manual: false }),
+                DueStep::Cut => to_cut.push((root, cycle)),
                 DueStep::Compact => to_compact.push((due.slot, cycle)),
                 DueStep::BillingRun(cause) => commands.push(Command::StartBillingRun { root, cycle, cause }),
                 DueStep::Bill { run } => tasks.push(FoldTask { root, cycle, run }),
@@ -259,6 +254,10 @@ impl CycleClock {
                 }
             }
         }
+        // The rest is still due at the next check.
+        to_cut.truncate(CUTS_MAX);
+        commands.truncate(CUTS_MAX / 2);
+        commands.extend(cut_commands(found.machine, to_cut, false));
         commands.extend(to_store.into_iter().take(PAGES_MAX).map(|(slot, cycle)| Command::StoreCycle { slot, cycle }));
         if !to_recall.is_empty() && self.recalls.as_ref().is_none_or(JoinHandle::is_finished) {
             self.recalls = Some(task::spawn(recall_all(self.context.clone(), self.shard.clone(), to_recall)));
@@ -295,8 +294,17 @@ impl CycleClock {
     /// Proposes commands, and returns for each whether it was done.
     async fn propose_each(&self, commands: Vec<Command>) -> Result<Vec<bool>, Error> {
         let (outcomes, _) = self.shard.command(&commands).await?;
+        let mut are_done = Vec::new();
         for (command, outcome) in commands.iter().zip(&outcomes) {
-            if let CommandOutcome::Refused(refusal) = outcome {
+            let (refusal, is_done) = match (command, outcome) {
+                (_, CommandOutcome::Refused(refusal)) => (Some(refusal), false),
+                (Command::CutDue { cuts, .. }, CommandOutcome::Done(Done::Cuts(refused))) => {
+                    (refused.first().map(|(_, refusal)| refusal), refused.len() < cuts.len())
+                }
+                _ => (None, true),
+            };
+            are_done.push(is_done);
+            if let Some(refusal) = refusal {
                 let name = format!("{command:?}").chars().take(COMMAND_WORDS).collect::<String>();
                 tracing::warn!(
                     shard = %self.shard.id(), command = name, %refusal,
@@ -304,7 +312,7 @@ impl CycleClock {
                 );
             }
         }
-        Ok(outcomes.iter().map(|outcome| matches!(outcome, CommandOutcome::Done(_))).collect())
+        Ok(are_done)
     }
 
     /// A shard of a release before 0.3.0 takes no other step until it is upgraded.
@@ -356,7 +364,7 @@ impl CycleClock {
         if may_need_numbers {
             batch = batch.with_numbers(&self.context, &self.shard).await?;
         }
-        let BillBatch { roots, mut plain, mut preparation, obstacle } = batch;
+        let BillBatch { mut roots, mut plain, mut preparation, obstacle } = batch;
 
         if !plain.is_empty() || roots.iter().any(|outcome| outcome.billed.run.is_none()) {
             *self.context.backups.closed_at.lock() = Some(Instant::now());
@@ -364,6 +372,8 @@ impl CycleClock {
 
         // Each entry takes what a majority agrees on, of hierarchies or of slots.
         let mut is_done = false;
+        // A slot's bills of one entry become one page.
+        roots.sort_by_cached_key(|outcome| slot_of(outcome.billed.root.as_str()));
         for part in entries(roots.iter()) {
             is_done |= self
                 .record(preparation.take(), billed_by_slot(&part), part.iter().map(|own| own.bills.len()).sum())
@@ -444,6 +454,14 @@ impl CycleClock {
     }
 }
 
+/// The commands that cut some customers' cycles under a machine version.
+pub fn cut_commands(machine: u32, cuts: Vec<(AccountId, CycleId)>, manual: bool) -> Vec<Command> {
+    match supports(machine, Feature::OneClose) {
+        true => Vec::from_iter((!cuts.is_empty()).then_some(Command::CutDue { cuts, manual })),
+        false => cuts.into_iter().map(|(root, cycle)| Command::Cut { root, cycle, manual }).collect(),
+    }
+}
+
 /// The cuts that keep [`PLAIN_AHEAD`] customers waiting for their bills.
 fn plain_cuts(waiting: &[PlainDue], due: &[PlainDue]) -> Vec<Command> {
     let room = PLAIN_AHEAD.saturating_sub(waiting.iter().map(|own| own.customers).sum());
@@ -507,7 +525,7 @@ fn entries<'a>(folded: impl Iterator<Item = &'a Arc<FoldOutcome>>) -> Vec<Vec<&'
 fn size_of(billed: &BilledRoot) -> usize {
     let bills: usize = billed.bills.iter().map(|bill| bill.payer.as_str().len() + 68).sum();
     let postings: usize = billed.postings.iter().map(|posting| posting.balance.of.len() + 64).sum();
-    billed.root.as_str().len() + 64 + bills + postings
+    billed.root.as_str().len() + 64 + bills + postings + billed.bodies.iter().map(Vec::len).sum::<usize>() / BODY_SHARE
 }
 
 /// A command for each slot.
@@ -546,6 +564,7 @@ mod tests {
                 archive: None,
                 unpriced: None,
                 taxed_at_zero: Vec::new(),
+                bodies: Vec::new(),
                 failure: None,
             };
             Arc::new(FoldOutcome { billed, digest: [0; 32], lacks_input: false })

@@ -13,8 +13,8 @@ use reckoner_shard::books::fee_shares::{FeeShares, credited_cycles, fee_shares, 
 use reckoner_shard::books::notify::event::{Event, EventKind};
 use reckoner_shard::books::revenue::RevenueSums;
 use reckoner_shard::machine::invoicing::contents::ContentId;
-use reckoner_shard::machine::plain::issued_month::MonthPages;
-use reckoner_shard::machine::plain::plain_fold::PlainWriters;
+use reckoner_shard::machine::pages::issued_month::MonthPages;
+use reckoner_shard::machine::pages::issued_month::ReaderMemory;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::{Blobs as _, SlotData};
 
@@ -46,7 +46,7 @@ pub struct RecentRevenue {
 pub struct RevenueReader<'a> {
     context: &'a Arc<Context>,
     view: &'a View,
-    writers: PlainWriters,
+    memory: ReaderMemory,
 }
 
 impl RecentRevenue {
@@ -60,7 +60,7 @@ impl RecentRevenue {
 
 impl<'a> RevenueReader<'a> {
     pub fn new(context: &'a Arc<Context>, view: &'a View) -> RevenueReader<'a> {
-        RevenueReader { context, view, writers: PlainWriters::default() }
+        RevenueReader { context, view, memory: ReaderMemory::default() }
     }
 
     /// # Errors
@@ -70,10 +70,10 @@ impl<'a> RevenueReader<'a> {
         if bills.is_empty() {
             return Ok(RecentRevenue::default());
         }
-        let (context, own, mut writers) = (self.context.clone(), data.clone(), std::mem::take(&mut self.writers));
-        let read = move || (in_bulk(&context, &own, bills, &mut writers), writers);
+        let (context, own, mut memory) = (self.context.clone(), data.clone(), std::mem::take(&mut self.memory));
+        let read = move || (in_bulk(&context, &own, bills, &mut memory), memory);
         let (mut recent, others);
-        ((recent, others), self.writers) =
+        ((recent, others), self.memory) =
             workers::run(self.context.workers.as_ref(), read).await.map_err(|lost| lost.to_string())?;
         for (cycle, bill) in others {
             let read = self.by_itself(data, cycle, &bill).await;
@@ -84,7 +84,7 @@ impl<'a> RevenueReader<'a> {
     }
 
     /// A bill, with the shares that the earlier bills of its fees give its lines.
-    async fn by_itself(&self, data: &SlotData, cycle: CycleId, bill: &BillKey) -> Option<(BillBody, FeeShares)> {
+    async fn by_itself(&mut self, data: &SlotData, cycle: CycleId, bill: &BillKey) -> Option<(BillBody, FeeShares)> {
         let body = self.documents(data, (cycle, bill), |number| number == bill.2).await?.pop()?;
         let mut earlier = Vec::new();
         if has_dated_discount(&body) {
@@ -100,7 +100,7 @@ impl<'a> RevenueReader<'a> {
 
     /// Some of the documents that a bill's payer has in a cycle. Fetches from other nodes what is missing on this one.
     async fn documents(
-        &self,
+        &mut self,
         data: &SlotData,
         (cycle, (root, payer, _)): (CycleId, &BillKey),
         is_wanted: impl Fn(u64) -> bool,
@@ -149,7 +149,7 @@ fn in_bulk(
     context: &Context,
     data: &SlotData,
     bills: BTreeMap<CycleId, Vec<BillKey>>,
-    writers: &mut PlainWriters,
+    memory: &mut ReaderMemory,
 ) -> (RecentRevenue, Vec<(CycleId, BillKey)>) {
     let (mut recent, mut others) = (RecentRevenue::default(), Vec::new());
     let content = |id: &ContentId| context.bills.get(id).ok().flatten().map(Vec::from);
@@ -162,7 +162,7 @@ fn in_bulk(
                 let number = data.roots.number_of(&bill.0)?;
                 let listed = listings.entry(number).or_insert_with(|| month.bills(&data.roots[number])).as_ref()?;
                 let listed = listed.iter().find(|own| (&own.payer, own.number) == (&bill.1, bill.2))?;
-                month.body(listed, context.catalogues.as_ref(), writers)
+                month.body(listed, context.catalogues.as_ref(), memory)
             };
             let stands_alone = |body: &BillBody| !has_dated_discount(body) && credited_cycles(body).is_empty();
             if body().filter(stands_alone).and_then(|body| recent.add(context, &body, &FeeShares::new())).is_none() {
@@ -177,10 +177,10 @@ fn in_bulk(
 pub async fn store_totals(context: Arc<Context>, shard: Shard) -> Result<bool, String> {
     let _turn = context.backfill_turns.acquire().await;
     let behind = shard.inspect(|state| state.slots_with_new_events()).await.map_err(|error| error.to_string())?;
-    let mut writers = PlainWriters::default();
+    let mut memory = ReaderMemory::default();
     for slots in behind.chunks(ENTRY_SLOTS) {
         let view = shard.view_of_slots(slots.to_vec()).await.map_err(|error| error.to_string())?.view;
-        let (mut reader, mut commands) = (RevenueReader { context: &context, view: &view, writers }, Vec::new());
+        let (mut reader, mut commands) = (RevenueReader { context: &context, view: &view, memory }, Vec::new());
         let mut added = 0;
         for data in slots.iter().filter_map(|slot| view.slot(*slot)) {
             // A report names what cannot be read. The next round tries it again.
@@ -189,7 +189,7 @@ pub async fn store_totals(context: Arc<Context>, shard: Shard) -> Result<bool, S
             let (after, until, rows) = (data.books.revenue.read_to, data.books.feed.last, sums.rows().collect());
             commands.push(books::command(&context, (data.slot, SlotAction::AddRevenue { after, until, rows })));
         }
-        writers = reader.writers;
+        memory = reader.memory;
         if !commands.is_empty() {
             shard.command(&commands).await.map_err(|error| error.to_string())?;
             context.counts.revenue_bills.inc_by(added);

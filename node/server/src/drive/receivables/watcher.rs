@@ -14,7 +14,7 @@ use reckoner_shard::billing::body::bill::Source;
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::books::action::SlotAction;
 use reckoner_shard::books::notify::watch::{BURST_SERIES_MAX, MeasuredValue, Measurement, Watch, WatchRule};
-use reckoner_shard::machine::invoicing::wallets::Wallets;
+use reckoner_shard::machine::authorization::rater::Rater;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::receivables::books_query::{WatchedCustomer, WatchedSlot};
 use reckoner_shard::machine::state::Blobs;
@@ -233,7 +233,8 @@ async fn balance_of(
 ) -> Result<MeasuredValue, String> {
     let source = sources::without_holds(context, (view, root), cycle, now).await.map_err(|why| why.detail)?;
     let measure = move || {
-        let wallets = Wallets::at(&source.fold, &source.earlier, now).map_err(|error| error.to_string())?;
+        let wallets =
+            Rater::of(&source.fold, &source.earlier, now).watched_wallets().map_err(|error| error.to_string())?;
         let (calendar, contract) = (&source.fold.hierarchy.calendar, &source.fold.contract);
         let usable = contract.iter().flat_map(|rated| &rated.contract.clauses).filter(|clause| {
             clause.is_active(cycle, calendar) && clause.days.iter().all(|days| days.contains(calendar.local(now)))

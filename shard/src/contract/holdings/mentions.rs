@@ -1,0 +1,23 @@
+//! What a contract may contain, told from its canonical JSON. Scans of all customers cannot afford to parse it.
+
+/// A true field may be a false alarm.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Mentions {
+    pub plans: bool,
+    pub commitment: bool,
+    pub bill_to: bool,
+    /// Anything that a shared contract can conflict with.
+    pub terms: bool,
+}
+
+impl Mentions {
+    pub fn in_json(json: &[u8]) -> Mentions {
+        let json = str::from_utf8(json).unwrap_or_default();
+        Mentions {
+            plans: json.contains(r#""plan":""#),
+            commitment: json.contains(r#""mechanism":"commitment""#),
+            bill_to: json.contains("\"bill_to\""),
+            terms: ["\"mechanism\"", "\"stages\"", "\"caps\""].iter().any(|key| json.contains(key)),
+        }
+    }
+}

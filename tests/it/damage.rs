@@ -110,7 +110,11 @@ async fn a_month_that_is_deleted_under_a_running_node_is_named_and_holds_up_no_o
     producer.push(1..=10).await?;
     producer.flush().await?;
     client.close(&root, CYCLE.parse()?).await?;
-    fs::remove_file(cluster.folder().join(format!("node-1/bills/{CYCLE}.packs")))?;
+
+    // The close's page is written in the background.
+    let packs = cluster.folder().join(format!("node-1/bills/{CYCLE}.packs"));
+    cluster.node(1).expect("it runs").context().bills.write_queue()?;
+    fs::remove_file(packs)?;
 
     // Late usage cannot be billed without the month's counters.
     producer.push(11..=12).await?;

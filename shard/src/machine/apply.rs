@@ -6,7 +6,7 @@ use super::command::{Command, CommandOutcome, Done, Effect, Halt, Outcome, Trans
 use super::customers::catalogue_holds::Requirements;
 use super::customers::catalogues::needed_blob;
 use super::encoding::codec::{Entry, decode_entry, encode_outcome};
-use super::state::{Blobs, CatalogueVersion, Identity, State};
+use super::state::{Blobs, CatalogueVersion, Identity, LiveSlot, State};
 use crate::base::id::{AccountId, ShardId};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::Rules;
@@ -70,7 +70,7 @@ impl State {
                 Outcome::Commands(outcomes)
             }
         };
-        self.slots.finish_edits();
+        self.slots.take_borrowed(LiveSlot::finish_edits);
         Ok(EntryResult { outcome: encode_outcome(&outcome), effects })
     }
 
@@ -85,7 +85,7 @@ impl State {
         let work = |state: &mut State| {
             let done = state.command(command, generation, effects);
             state.keep_plain();
-            state.slots.finish_edits();
+            state.slots.take_borrowed(LiveSlot::finish_edits);
             done
         };
         let is_batch = matches!(command, Command::Billed { roots, .. } if roots.len() > 1);
@@ -279,7 +279,7 @@ impl State {
         if !checked_vat_ids && Rules::of(version).checks_vat_ids {
             self.check_stored_addresses();
         }
-        self.slots.finish_edits();
+        self.slots.take_borrowed(LiveSlot::finish_edits);
         self.slots.iter_mut().flatten().for_each(|live| live.upgrade_customers(version));
         self.recount_ids();
         self.resume_halted();

@@ -19,13 +19,13 @@ use super::moves::level_outbox::LevelOutbox;
 use super::moves::migration_table::SlotMigrations;
 use super::moves::transfer_table::Transfers;
 use super::numbering::register::NumberRegister;
-use super::pages::page_list::PageEntry;
+use super::pages::page_entry::PageEntry;
 use super::record::customer::Customer;
 pub use super::record::root_row::{RootRow, governing, newest};
 use super::record::roots::Roots;
 use super::records::Outbox;
 use super::slot_table::SlotTable;
-use super::v3::cohorts::{Cohorts, Promotion};
+use super::v3::cohort_state::{Cohorts, Promotion};
 use crate::account::directory::{ALWAYS, Directory, Membership};
 use crate::base::calendar::Calendar;
 use crate::base::hash::Hash;
@@ -411,7 +411,7 @@ pub struct State {
     pub(super) unheld: UnheldRecords,
     /// Set only while a command of machine version 3 or earlier is applied.
     pub(super) promoted: Option<Promotion>,
-    pub(super) slots: SlotTable,
+    pub(super) slots: SlotTable<LiveSlot>,
 }
 
 impl State {

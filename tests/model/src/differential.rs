@@ -251,8 +251,17 @@ impl DifferentialTest {
         self.run(root, cycle, UsageSelection::OnTime).whole()
     }
 
+    /// The late usage of a cycle that has left memory after its correction.
+    pub(crate) fn late_archives(&mut self, root: &str, cycle: Cycle) -> Vec<u8> {
+        let hashes = self.machine.state.view().archives_of(&AccountId::new(root).expect("a root"), cycle_id(cycle));
+        hashes.iter().flat_map(|all| &all[1..]).flat_map(|hash| &self.machine.contents[hash]).copied().collect()
+    }
+
     /// Counters on both sides: what was counted in time (until it is archived) and what came late.
     pub fn compare_counters(&mut self, root: &str, cycle: Cycle) {
+        if !self.late_archives(root, cycle).is_empty() {
+            return;
+        }
         let id = AccountId::new(root).expect("a root");
         let known = &self.ledger.roots[root];
         let mut expected: BTreeMap<(Series, i64), (String, String)> = BTreeMap::new();

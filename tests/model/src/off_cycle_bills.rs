@@ -57,7 +57,8 @@ impl DifferentialTest {
         let expected = if is_open { known.early_bills(cycle, self.machine.stamp.0) } else { known.whole_bills(cycle) };
         meanwhile(self);
         let before = self.billed(root, cycle);
-        let archive = self.archives.get(&(root.to_owned(), cycle)).cloned();
+        let late = self.late_archives(root, cycle);
+        let archive = self.archives.get(&(root.to_owned(), cycle)).map(|on_time| [&on_time[..], &late].concat());
         self.bill(root, cycle, UsageSelection::AtRun(archive.as_deref()));
         // Later bills go on from here; what a purchase or a threshold leaves out comes with the next bill of the cycle.
         if !matches!(cause, Cause::Purchases | Cause::Spend(_)) {

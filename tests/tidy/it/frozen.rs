@@ -9,7 +9,6 @@ const LINES_MAX: usize = 4_000;
 const USERS: &[&str] = &[
     "shard/src/machine/changes/revision.rs",
     "shard/src/machine/encoding/snapshot_slot.rs",
-    "shard/src/machine/encoding/wire.rs",
     "shard/src/machine/pages/issued_month.rs",
     "shard/src/machine/record/roots.rs",
     "shard/src/machine/state.rs",
@@ -38,7 +37,7 @@ fn few_files_use_the_frozen_code() {
     for source in sources().iter().filter(|source| source.under("shard/") || source.under("node/")) {
         let has = |words: &[&str]| source.product().any(|(_, line)| words.iter().any(|word| line.contains(word)));
         let is_inside = source.under(FOLDER) || is_test(&source.path);
-        if has(&["machine::v3"]) && !may_use(&source.path) || has(&["PlainRoot", "lz4_flex"]) && !is_inside {
+        if has(&["machine::v3"]) && !may_use(&source.path) || has(&["plain_root::", "lz4_flex"]) && !is_inside {
             found.push(source.path.clone());
         }
     }

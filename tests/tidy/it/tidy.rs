@@ -33,7 +33,7 @@ const VERSION_COMPARISONS_IN: &[&str] = &[
     "node/server/src/replica/shard.rs",
     "shard/src/machine/apply.rs",
     "shard/src/machine/encoding/snapshot.rs",
-    "shard/src/machine/plain/v1.rs",
+    "shard/src/machine/v3/v1.rs",
 ];
 
 /// Module files with more in them than `mod` lines, each with its reason.

@@ -46,8 +46,8 @@ const RUNS_MAX: usize = 1_024;
 /// A job with so many customers is part of a large close.
 const BATCH_MIN: usize = 32;
 
-/// A close with more counters and observations, or more bytes of bodies, is stored beside its page. A row passes through
-/// the log, and is written while its shard waits.
+/// A close with more counters and observations, or more bytes of bodies, is stored beside its page. A row passes
+/// through the log, and is written while its shard waits.
 const ROW_COUNTERS_MAX: usize = 256;
 const ROW_BODY_BYTES_MAX: usize = 64 << 10;
 

@@ -1,6 +1,6 @@
-//! Machine version 3: a replica's folds of plain customers, a slot at a time. As in [`super::folds`], stored bodies are on this node's
-//! disk before their hashes are told to anybody, and what a majority agrees on is compared with them here. Most bills
-//! need no disk before: the entry that issues them makes the page that holds them.
+//! Machine version 3: a replica's folds of plain customers, a slot at a time. As in [`super::folds`], stored bodies are
+//! on this node's disk before their hashes are told to anybody, and what a majority agrees on is compared with them
+//! here. Most bills need no disk before: the entry that issues them makes the page that holds them.
 //!
 //! A customer may become an exception while its slot is folded, so replicas that began at different entries have
 //! folded different sets. They are compared on those that are still plain, which every replica has folded.

@@ -280,8 +280,8 @@ impl State {
         Err(Refusal::new(Reason::EffectiveTooEarly, detail))
     }
 
-    /// Whether a customer has closed a cycle from `from` on that is not known to be live. Only its page tells that of an
-    /// archived cycle, unless the cycle is recent and nobody of its slot has closed it in shadow.
+    /// Whether a customer has closed a cycle from `from` on that is not known to be live. Only its page tells that of
+    /// an archived cycle, unless the cycle is recent and nobody of its slot has closed it in shadow.
     fn may_have_closed_in_shadow(&self, root: &Customer, from: CycleId) -> bool {
         let has_one_close = supports(self.machine, Feature::OneClose);
         let slot = self.slots[usize::from(slot_of(root.name().as_str()).0)].as_ref();

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use serde::Deserialize;
 
+pub use super::automatic_bills::AutomaticBills;
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::base::party::BillToDocument;
@@ -21,7 +22,7 @@ use crate::contract::holdings::mentions::Mentions;
 use crate::contract::holdings::split::{SplitContract, split_hash};
 use crate::contract::standard::StartDates;
 use crate::contract::terms::Contract;
-use crate::machine::record::template::Template;
+use crate::machine::record::template::{Template, start_of};
 
 /// The version number of a customer's standard contract.
 pub(in crate::machine) const STANDARD_VERSION: u32 = 1;
@@ -96,6 +97,13 @@ impl SplitContent {
     }
 }
 
+impl Template {
+    /// The first contract version of a customer. `start_day` is as in `RootRow`.
+    pub fn version(self: &Arc<Self>, customer: &AccountId, first: CycleId, start_day: u8) -> ContractVersion {
+        ContractVersion::standard(self, customer, (first, start_of(first, start_day)))
+    }
+}
+
 impl PartialEq for StandardContent {
     fn eq(&self, other: &StandardContent) -> bool {
         (&self.template, &self.json) == (&other.template, &other.json)
@@ -110,35 +118,6 @@ impl PartialEq for SplitContent {
 
 impl Eq for StandardContent {}
 impl Eq for SplitContent {}
-
-/// The kinds of bill that a contract causes outside a close. They are stored, so that no check has to read it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct AutomaticBills {
-    /// It has subscriptions that are billed at once, or prepayments that are bought.
-    pub purchases: bool,
-    /// It bills shortfalls by themselves.
-    pub shortfalls: bool,
-    /// It has a prepayment that tops itself up.
-    pub top_ups: bool,
-}
-
-impl AutomaticBills {
-    pub(in crate::machine) fn of(contract: &Contract) -> AutomaticBills {
-        AutomaticBills {
-            purchases: contract.has_purchases(),
-            shortfalls: contract.bills_shortfalls(),
-            top_ups: contract.has_auto_top_ups(),
-        }
-    }
-
-    pub(in crate::machine) fn to_wire(self) -> u32 {
-        u32::from(self.purchases) | u32::from(self.shortfalls) << 1 | u32::from(self.top_ups) << 2
-    }
-
-    pub(in crate::machine) fn from_wire(bits: u32) -> AutomaticBills {
-        AutomaticBills { purchases: bits & 1 != 0, shortfalls: bits & 2 != 0, top_ups: bits & 4 != 0 }
-    }
-}
 
 impl ContractVersion {
     /// A version that still needs its number. `document` is the canonical form of `contract`.

@@ -1,6 +1,7 @@
 //! Stores customers: hierarchies, enrolment, contracts and catalogue versions.
 
 pub mod amendment;
+pub(super) mod automatic_bills;
 pub(super) mod catalogue_holds;
 pub mod catalogues;
 mod contract_history;

@@ -19,7 +19,7 @@ use crate::machine::customers::profile_table::ProfileTable;
 use crate::machine::moves::level_outbox::LevelOutbox;
 use crate::machine::moves::transfer_table::Transfers;
 use crate::machine::numbering::register::NumberRegister;
-use crate::machine::pages::page_list::PageEntry;
+use crate::machine::pages::page_entry::PageEntry;
 use crate::machine::record::snapshot::{read_records, write_records};
 use crate::machine::state::{FrozenCounters, Home, LiveSlot, SlotData};
 use crate::machine::v3;

@@ -26,21 +26,7 @@ pub struct HistoryPage {
     pub closed: Option<ClosedPage>,
     /// An index has these pages of its cycle, oldest first, and nothing else.
     #[prost(message, repeated, tag = "7")]
-    pub index: Vec<PageId>,
-}
-
-/// Names a page of history.
-#[derive(Clone, PartialEq, Message)]
-pub struct PageId {
-    #[prost(uint32, tag = "1")]
-    pub cycle: u32,
-    #[prost(bytes = "vec", tag = "2")]
-    pub hash: Vec<u8>,
-    /// The range of its customers' numbers. Both are 0 if it may hold any.
-    #[prost(uint32, tag = "3")]
-    pub first_customer: u32,
-    #[prost(uint32, tag = "4")]
-    pub end_customer: u32,
+    pub index: Vec<super::wire_records::PageId>,
 }
 
 /// Closed cycles with their bills and counters; `pages/row_writer.rs` packs its rows.

@@ -1,8 +1,6 @@
-//! The customers of a slot in a snapshot, from machine version 4 on. `record/snapshot.rs` packs their rows.
+//! A slot's customers and list of pages in a snapshot. `record/snapshot.rs` packs the customers' rows.
 
 use prost::Message;
-
-use super::wire_state::Hierarchy;
 
 /// Merging the parts of a slot appends their lists. Rows refer to positions in the merged lists.
 #[derive(Clone, PartialEq, Message)]
@@ -19,9 +17,9 @@ pub struct Records {
 
 #[derive(Clone, PartialEq, Message)]
 pub struct ListedHierarchy {
-    /// Without its calendar.
-    #[prost(message, required, tag = "1")]
-    pub hierarchy: Hierarchy,
+    /// An encoded `Hierarchy` without its calendar.
+    #[prost(bytes = "vec", tag = "1")]
+    pub hierarchy: Vec<u8>,
     /// Absent for calendar months in UTC.
     #[prost(uint32, optional, tag = "2")]
     pub zone: Option<u32>,
@@ -37,4 +35,18 @@ pub struct ListedTemplate {
     pub stages: u32,
     #[prost(uint32, tag = "3")]
     pub automatic: u32,
+}
+
+/// Names a page of history.
+#[derive(Clone, PartialEq, Message)]
+pub struct PageId {
+    #[prost(uint32, tag = "1")]
+    pub cycle: u32,
+    #[prost(bytes = "vec", tag = "2")]
+    pub hash: Vec<u8>,
+    /// The range of its customers' numbers. Both are 0 if it may hold any.
+    #[prost(uint32, tag = "3")]
+    pub first_customer: u32,
+    #[prost(uint32, tag = "4")]
+    pub end_customer: u32,
 }

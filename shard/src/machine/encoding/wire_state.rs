@@ -168,7 +168,7 @@ pub struct SlotPart {
     #[prost(uint64, tag = "27")]
     pub level_records_made: u64,
     #[prost(message, repeated, tag = "28")]
-    pub pages: Vec<super::wire_pages::PageId>,
+    pub pages: Vec<super::wire_records::PageId>,
     /// `roots` are the others, which take the numbers that these leave free.
     #[prost(message, optional, tag = "29")]
     pub plain: Option<super::wire_plain_rows::PlainRoots>,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::archiving::Close;
+use super::closed_cycles::Close;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Slot};
 use crate::base::money::Money;

@@ -28,7 +28,8 @@ use crate::machine::encoding::snapshot_root::{contract_from_wire, contract_to_wi
 use crate::machine::encoding::wire_pages;
 use crate::machine::encoding::wire_state;
 use crate::machine::pages::closed_rows::{ClosedRow, ClosedRows};
-use crate::machine::pages::page_list::{ANY_CUSTOMERS, PageSearch};
+use crate::machine::pages::page_entry::ANY_CUSTOMERS;
+use crate::machine::pages::page_list::PageSearch;
 use crate::machine::query::View;
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{Blobs, ContractVersion, LiveSlot, RootRow, SlotData, State};

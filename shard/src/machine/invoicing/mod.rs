@@ -2,10 +2,10 @@
 
 mod amended_cycles;
 pub mod archive;
-mod archiving;
 pub mod batch_rater;
 pub mod billing_runs;
 pub mod close_progress;
+mod closed_cycles;
 mod commitments;
 pub mod contents;
 #[doc(hidden)]

@@ -41,7 +41,7 @@ struct TermsKey {
     settings: u64,
 }
 
-enum Sharing {
+enum CacheEntry {
     /// Preparing costs more than compiling, so it waits for a second customer.
     SeenOnce,
     /// The contract names the customer in a place that cannot be renamed.
@@ -63,7 +63,7 @@ type TaxCache = HashMap<(Hash, CycleId), Option<Arc<CompiledTaxRates>>, FixedSta
 /// Its tables are only looked up.
 #[derive(Default)]
 pub(super) struct TermsCache {
-    terms: HashMap<TermsKey, Sharing, FixedState>,
+    terms: HashMap<TermsKey, CacheEntry, FixedState>,
     taxes: TaxCache,
     latest: Option<TermsKey>,
 }
@@ -80,14 +80,14 @@ impl TermsCache {
         let sharing = match self.terms.entry(key) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(place) => {
-                place.insert(Sharing::SeenOnce);
+                place.insert(CacheEntry::SeenOnce);
                 return Ok(None);
             }
         };
-        if let Sharing::SeenOnce = sharing {
-            *sharing = prepare(terms, &mut self.taxes)?.map_or(Sharing::Impossible, Sharing::Prepared);
+        if let CacheEntry::SeenOnce = sharing {
+            *sharing = prepare(terms, &mut self.taxes)?.map_or(CacheEntry::Impossible, CacheEntry::Prepared);
         }
-        let Sharing::Prepared(shared) = sharing else { return Ok(None) };
+        let CacheEntry::Prepared(shared) = sharing else { return Ok(None) };
         shared.prepared.assign(&terms.row.hierarchy.root, terms.version.map(|version| version.hash));
         if shared.prepared.hierarchy != *terms.row.hierarchy {
             return Ok(None);
@@ -99,7 +99,7 @@ impl TermsCache {
 
     /// The result of the latest [`TermsCache::assign`].
     pub fn latest(&self) -> Option<&PreparedTerms> {
-        if let Sharing::Prepared(shared) = self.terms.get(&self.latest?)? { Some(&shared.prepared) } else { None }
+        if let CacheEntry::Prepared(shared) = self.terms.get(&self.latest?)? { Some(&shared.prepared) } else { None }
     }
 }
 

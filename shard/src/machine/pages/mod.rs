@@ -2,6 +2,7 @@
 
 pub(super) mod closed_rows;
 pub mod issued_month;
+pub(super) mod page_entry;
 pub mod page_list;
 pub(super) mod parts;
 pub(super) mod row_writer;

@@ -41,7 +41,8 @@ const _: () = assert!(size_of::<Customer>() <= 128);
 #[derive(Clone, Debug)]
 enum Row {
     Stored(StoredRow),
-    /// While a command edits it, while it is exceptional, and if it is large. Has the hierarchy that it was stored with.
+    /// While a command edits it, while it is exceptional, and if it is large. Has the hierarchy that it was stored
+    /// with.
     Decoded(Arc<RootRow>, Option<Arc<Hierarchy>>),
 }
 

@@ -8,7 +8,7 @@ use super::root_row::RootRow;
 use super::standings::{CycleStanding, Standings};
 use crate::base::id::AccountId;
 use crate::base::sorted_map::SortedMap;
-use crate::machine::v3::cohorts::Cohorts;
+use crate::machine::v3::cohort_state::Cohorts;
 use crate::usage::chunks::Chunks;
 
 /// The customers of one slot. Numbers never change.

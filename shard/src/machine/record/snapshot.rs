@@ -86,7 +86,11 @@ impl RecordWriter {
         let mut parts = hierarchy.parts();
         let calendar = std::mem::take(&mut parts.calendar);
         let zone = (!calendar.is_default()).then(|| self.zone(calendar.packed_zone()));
-        let listed = ListedHierarchy { hierarchy: hierarchy_to_wire(parts), zone, billing_day: calendar.day().into() };
+        let listed = ListedHierarchy {
+            hierarchy: hierarchy_to_wire(parts).encode_to_vec(),
+            zone,
+            billing_day: calendar.day().into(),
+        };
         let (bytes, next) = (listed.encode_to_vec(), self.hierarchies.len() as u32);
         let position = *self.hierarchies.entry(blake3::hash(&bytes).into()).or_insert(next);
         if position == next {
@@ -144,7 +148,7 @@ pub(in crate::machine) fn read_records(records: &Records) -> Result<Roots, Strin
 }
 
 fn read_hierarchy(listed: &ListedHierarchy, zones: &[Vec<u8>]) -> Result<Arc<Hierarchy>, String> {
-    let mut hierarchy = hierarchy_from_wire(&listed.hierarchy)?;
+    let mut hierarchy = hierarchy_from_wire(&Message::decode(&listed.hierarchy[..]).map_err(text)?)?;
     if let Some(position) = listed.zone {
         let zone = zones.get(position as usize).ok_or("a customer's time zone is missing")?;
         hierarchy.calendar = Calendar::from_packed_zone(listed.billing_day.try_into().map_err(text)?, zone)?;

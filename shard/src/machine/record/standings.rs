@@ -10,7 +10,8 @@ use crate::base::time::{CycleId, Timestamp};
 /// Where the cycles of a customer stand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CycleStanding {
-    /// When a [quiet](Customer::is_quiet) customer is cut automatically. It is the first field, and so sorts the counts.
+    /// When a [quiet](Customer::is_quiet) customer is cut automatically. It is the first field, and so sorts the
+    /// counts.
     pub(in crate::machine) quiet_until: Timestamp,
     /// The oldest cycle that is not issued, and its first instant after the end.
     pub unissued: CycleId,

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use crate::base::hash::Hash;
-use crate::base::id::AccountId;
 use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::contract::holdings::memo::Memo;
 use crate::contract::holdings::mentions::Mentions;
 use crate::contract::standard::StandardContract;
-use crate::machine::customers::contract_version::{AutomaticBills, ContractVersion};
+use crate::machine::customers::automatic_bills::AutomaticBills;
 
 static TEMPLATES: Memo<Template> = Memo::new();
 
@@ -19,7 +18,7 @@ pub(in crate::machine) struct Template {
     /// Of all other fields.
     pub hash: Hash,
     pub contract: Arc<StandardContract>,
-    /// As [`ContractVersion::stages`].
+    /// As `ContractVersion::stages`.
     pub stages: u32,
     pub automatic: AutomaticBills,
     pub mentions: Mentions,
@@ -39,11 +38,6 @@ impl Template {
     /// The same from a stored text.
     pub fn read(text: &[u8], stages: u32, automatic: AutomaticBills) -> Result<Arc<Template>, Refusal> {
         Ok(Template::share(&StandardContract::shared(text)?, stages, automatic))
-    }
-
-    /// The first contract version of a customer. `start_day` is as in [`super::root_row::RootRow`].
-    pub fn version(self: &Arc<Self>, customer: &AccountId, first: CycleId, start_day: u8) -> ContractVersion {
-        ContractVersion::standard(self, customer, (first, start_of(first, start_day)))
     }
 }
 

@@ -1,6 +1,6 @@
-//! An imported customer is the same as one that was applied as documents. Two shards live through the same random months:
-//! one has its customers as rows, the other as documents that are written here without the machine's help. Verdicts,
-//! counters, contracts and every bill with its number and its chain must be equal.
+//! An imported customer is the same as one that was applied as documents. Two shards live through the same random
+//! months: one has its customers as rows, the other as documents that are written here without the machine's help.
+//! Verdicts, counters, contracts and every bill with its number and its chain must be equal.
 
 use proptest::prelude::*;
 

@@ -3,7 +3,8 @@
 //!
 //! Those versions kept imported customers as short "plain" rows, and closed them in cohorts, a slot at a time.
 
-pub(super) mod cohorts;
+pub(super) mod cohort_state;
+mod cohorts;
 mod derived_hashes;
 mod fold_result;
 pub(super) mod old_pages;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::cohorts::Cohort;
+use super::cohort_state::Cohort;
 use super::plain_issue::Issuer;
 use super::plain_numbers::PlainNumbers;
 use super::plain_root::PlainCut;

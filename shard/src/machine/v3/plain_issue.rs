@@ -21,7 +21,7 @@ use crate::machine::invoicing::cycles::{forget_counters, given_back};
 use crate::machine::invoicing::history::PAGE_BYTES;
 use crate::machine::metering::compact::compact_if_idle;
 use crate::machine::numbering::assignment::InvoiceNumber;
-use crate::machine::pages::page_list::ANY_CUSTOMERS;
+use crate::machine::pages::page_entry::ANY_CUSTOMERS;
 use crate::machine::receivables::bookkeeping::{Bookkeeper, NewBills, NewPlainBill, payment_days_in};
 use crate::machine::state::LiveSlot;
 

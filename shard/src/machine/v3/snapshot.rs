@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::cohorts::Cohorts;
+use super::cohort_state::Cohorts;
 use super::packed_row::{can_be_packed, compress, row_from_wire, row_to_wire, unpack};
 use super::wire::RootPacker;
 use crate::base::calendar::Calendar;

@@ -33,8 +33,8 @@ use crate::routing::context::Context;
 /// Different terms in one call. Each is validated by itself.
 const TERMS_MAX: usize = 2_000;
 
-/// Validated terms that came from a catalogue alone, by that catalogue and their [`TermsKey`]. Each sign-up is a call of
-/// its own, and most have the terms of an earlier one.
+/// Validated terms that came from a catalogue alone, by that catalogue and their [`TermsKey`]. Each sign-up is a call
+/// of its own, and most have the terms of an earlier one.
 static VALIDATED: Memo<Enrolment> = Memo::new();
 
 /// The billing terms of a row. An empty text is not set.

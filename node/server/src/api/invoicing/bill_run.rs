@@ -1,6 +1,7 @@
 //! The close of a cycle for all customers, as one call with progress. It only cuts and looks; the cycle clocks make the
 //! bills. It keeps nothing that matters, so another node goes on where it stopped. Customers are counted by slot, and
-//! only those that are cut next are listed. A shard of machine version 3 lists its exceptions, and cuts the rest by slot.
+//! only those that are cut next are listed. A shard of machine version 3 lists its exceptions, and cuts the rest by
+//! slot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

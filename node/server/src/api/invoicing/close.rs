@@ -196,7 +196,12 @@ pub(super) async fn made(
         let follows = |run: &BillingRun| matches!(run.cause, Cause::Late | Cause::Shortfall);
         let has_more =
             cycles.late.iter().any(is_due) || cycles.run.as_ref().is_some_and(follows) || view.owes_shortfall(root)?;
-        if is_made && (!has_more || Instant::now() >= deadline) {
+        // A correction whose cycle cannot be loaded would keep the caller waiting in vain.
+        let is_stuck = match cycles.late.iter().find(|late| is_due(*late)) {
+            Some((due, _)) if is_made && cycles.is_stored(*due) => recall::recall(context, root, *due).await.is_err(),
+            _ => false,
+        };
+        if is_made && (!has_more || is_stuck || Instant::now() >= deadline) {
             let mut summaries = Vec::new();
             let mut bills = issued::of_cycle(context, view, root, cycle).await?;
             let warning = credited_usage::warning(context, root, &bills, run).await?;

@@ -1,5 +1,5 @@
-//! The effect of proposed documents on some slots. Customers on standard contracts are priced in bulk under a proposed catalogue. Every
-//! other customer is priced by itself, as for a page of `Documents.Effect`.
+//! The effect of proposed documents on some slots. Customers on standard contracts are priced in bulk under a proposed
+//! catalogue. Every other customer is priced by itself, as for a page of `Documents.Effect`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -229,15 +229,19 @@ impl Business {
         Ok(Cost { count, cpu_seconds, log_entries })
     }
 
-    /// Moves the clock, waits until the logs stand still, and counts the new bills.
+    /// Moves the clock, waits until the node is idle, and counts the new bills.
     async fn advance(&mut self, name: &'static str, now: Timestamp) -> Result<()> {
         let bills = self.node.bills_issued().await?;
         let cpu = || process::cpu_seconds(self.node.pid()).unwrap_or_default();
         let (first, before) = (self.node.log_entries().await?, cpu());
         ForwardClock::set(&self.node.folder, now).await?;
         let (mut last, mut previous) = (first, None);
-        while previous.replace(last) != Some(last) {
+        let mut is_busy = false;
+        // A batch of bills can take longer than the wait, and writes no entry meanwhile.
+        while previous.replace(last) != Some(last) || is_busy {
+            let earlier = cpu();
             tokio::time::sleep(QUIET).await;
+            is_busy = cpu() - earlier > QUIET.as_secs_f64() / 2.0;
             last = self.node.log_entries().await?;
         }
         let count = self.node.bills_issued().await? - bills;

@@ -14,8 +14,8 @@ use super::folds::Folds;
 /// The customers that one check lists for an estimate of their spend.
 const SPEND_CHECKS_MAX: usize = 1_024;
 
-/// While so many customers of a shard wait for their bills, no further ones are cut.
-const CLOSING_MAX: usize = 3 * CUTS_MAX;
+/// While so many customers of a shard wait for their bills, no further ones are cut. Each takes some kilobytes.
+const CLOSING_MAX: usize = CUTS_MAX;
 
 const _: () = assert!(
     cfg!(all(target_pointer_width = "64", target_endian = "little")),

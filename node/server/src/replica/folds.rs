@@ -1,7 +1,6 @@
-//! What a replica folds by itself: the bills of cut cycles and billing runs, with the counters that they are made of.
-//! The bodies of a small close go into the log. All others are put on this node's disk before their hashes are told to
-//! anybody. What a majority agrees on is compared with them here before the machine records it.
-//! A fold is a function of what the cut froze, so every step is safe to repeat.
+//! Computes the bills of cut cycles and bill runs on this replica. The bodies of a small close go into the log. All
+//! others are written to disk with their counters before their hashes are reported. The majority's result is compared
+//! with this replica's before the machine records it. The cutoff fixes every input, so each step is safe to repeat.
 //!
 //! Many small hierarchies are one job, with one flush. A large one is a job by itself and waits for those of its own
 //! size only, so that it holds up nobody else.
@@ -181,9 +180,9 @@ impl Folds {
         }
         let is_in_page =
             |billed: &&BilledRoot| billed.run.is_none() && billed.archive.is_none() && billed.failure.is_none();
-        let ids = agreed.iter().filter(|billed| !is_in_page(billed)).flat_map(|own| {
-            let hashes = own.bills.iter().map(|bill| bill.body_hash).chain(own.archive);
-            hashes.map(|hash| ContentId { cycle: own.cycle, slot: slot_of(own.root.as_str()), hash })
+        let ids = agreed.iter().filter(|billed| !is_in_page(billed)).flat_map(|billed| {
+            let hashes = billed.bills.iter().map(|bill| bill.body_hash).chain(billed.archive);
+            hashes.map(|hash| ContentId { cycle: billed.cycle, slot: slot_of(billed.root.as_str()), hash })
         });
         let ids: Vec<ContentId> = ids.collect();
         // What left nothing on the disk cannot be found there.

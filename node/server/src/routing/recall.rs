@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::Reason;
+use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::command::{Command, CommandOutcome};
 use reckoner_shard::machine::query::View;
@@ -23,16 +23,10 @@ pub async fn recall(context: &Arc<Context>, root: &AccountId, cycle: CycleId) ->
     loop {
         let shard = shard_client::shard_of(context, slot)?;
         let view = shard_client::read(context, shard, Some(slot), Freshness::Linearizable).await?.view;
-        let cycles = view.cycles(root)?;
-        if !cycles.is_stored(cycle) {
+        if !view.cycles(root)?.is_stored(cycle) {
             return Ok(());
         }
-
-        let newest = cycles.oldest_in_memory().previous();
-        let stored = stored(context, &view, root, newest).await?;
-        // A record that the machine would refuse for good must not be proposed again and again.
-        View::clone(&view).recall(root, &stored)?;
-        let command = Command::RecallCycle { root: root.clone(), cycle: newest, stored };
+        let Some(command) = recall_command(context, &view, root).await? else { return Ok(()) };
         let (_, mut outcomes, _) = shard_client::execute_in(context, slot, &[command]).await?;
         if let Some(CommandOutcome::Refused(refusal)) = outcomes.pop()
             && refusal.reason != Reason::VersionConflict
@@ -40,4 +34,24 @@ pub async fn recall(context: &Arc<Context>, root: &AccountId, cycle: CycleId) ->
             return Err(refusal.into());
         }
     }
+}
+
+/// The command that loads a customer's newest archived cycle. `None` if it has none.
+///
+/// # Errors
+/// No node that answers has the page.
+pub(crate) async fn recall_command(
+    context: &Arc<Context>,
+    view: &View,
+    root: &AccountId,
+) -> Result<Option<Command>, Refusal> {
+    let customer = view.root(root)?;
+    if customer.oldest_in_memory() <= customer.first() {
+        return Ok(None);
+    }
+    let cycle = customer.oldest_in_memory().previous();
+    let stored = stored(context, view, root, cycle).await?;
+    // A record that the machine would reject for good must not be proposed again and again.
+    view.only(&[slot_of(root.as_str())]).recall(root, &stored)?;
+    Ok(Some(Command::RecallCycle { root: root.clone(), cycle, stored }))
 }

@@ -126,7 +126,7 @@ impl Cycles {
         })
     }
 
-    /// What the bills of an open cycle have drawn. `None` if its balances also depend on their lines: after a credit
+    /// The summed postings of an open cycle's bills. `None` if its balances also depend on their lines: after a credit
     /// note, or if a bill may have invoiced what an earlier one overdrew.
     #[doc(hidden)]
     pub fn recorded_draws(&self, cycle: CycleId) -> Option<BTreeMap<BalanceKey, Money>> {

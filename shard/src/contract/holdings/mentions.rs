@@ -1,4 +1,4 @@
-//! What a contract may contain, told from its canonical JSON. Scans of all customers cannot afford to parse it.
+//! The features that a contract's canonical JSON mentions. Scans of all customers cannot afford to parse it.
 
 /// A true field may be a false alarm.
 #[derive(Clone, Copy, Debug, Default)]

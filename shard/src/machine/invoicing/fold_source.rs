@@ -73,7 +73,7 @@ pub struct FoldSource {
     pub year_terms: Vec<YearTerms>,
     /// The bills that the cycle has so far, oldest first, then its refunds: what is billed is the difference to them.
     pub earlier: Vec<BillHash>,
-    /// What those bills drew, if [`FoldSource::narrow_to_balances`] has left them out.
+    /// The postings of those bills, if [`FoldSource::narrow_to_balances`] has left them out.
     pub drawn: BTreeMap<BalanceKey, Money>,
     /// What is made.
     pub kind: Kind,
@@ -161,7 +161,7 @@ impl FoldSource {
     /// The bills of the source: the one function behind estimates, closes, interim bills and corrections. `earlier`:
     /// the bodies of [`FoldSource::earlier`], in any order; a payer to whom nothing new is billed has no bill.
     pub fn bills(&self, earlier: &[BillBody]) -> Result<Vec<BillBody>, FoldError> {
-        self.rate(earlier, None, &mut fold).map(|own| own.bodies)
+        self.rate(earlier, None, &mut fold).map(|documents| documents.bodies)
     }
 
     /// The same for bills that replace some `voided` documents, without the credit notes that are issued with them.

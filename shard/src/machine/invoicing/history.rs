@@ -174,7 +174,7 @@ impl Cycles {
     }
 }
 
-/// What a page of history names.
+/// The contents that an archive page refers to.
 pub struct NamedByPage {
     /// Bills and archives.
     pub contents: Vec<ContentId>,

@@ -73,7 +73,7 @@ fn first_part_length(body: &[u8]) -> usize {
     }
 }
 
-/// What a [`PartWriter`] has written.
+/// The table that a [`PartWriter`] has written.
 pub(in crate::machine) struct Parts<'a>(Vec<&'a [u8]>);
 
 impl<'a> Parts<'a> {

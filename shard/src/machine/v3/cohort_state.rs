@@ -1,4 +1,4 @@
-//! What a shard keeps of its plain customers beside their records.
+//! The state that a shard keeps for its plain customers beside their records.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

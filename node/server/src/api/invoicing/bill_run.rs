@@ -23,7 +23,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::numbers;
 use crate::base::error::{ApiError, refusal_out};
 use crate::base::internal::{LostBillsReply, PlainSlot};
-use crate::drive::invoicing::cycle_clock::{PLAIN_AHEAD, PLAIN_SLOTS_MAX, compactions, cut_commands, enough};
+use crate::drive::invoicing::batching::enough;
+use crate::drive::invoicing::cycle_clock::{PLAIN_AHEAD, PLAIN_SLOTS_MAX, compactions, cut_commands};
 use crate::peers::contents;
 use crate::routing::context::Context;
 use crate::routing::lost_bills;
@@ -40,6 +41,10 @@ const REST_A_ROW: Duration = Duration::from_micros(10);
 
 /// The same while plain customers are left: no list can end the run before those are billed.
 const EARLY_REST_A_ROW: Duration = Duration::from_micros(250);
+
+/// Customers that wait for their bills in a cluster of few shards: enough work until the next round. Each takes some
+/// kilobytes, and more would only leave the processor's cache before their turn.
+const CLOSING_MAX: usize = 16_384;
 
 /// Cuts of one entry under machine version 3.
 const SINGLE_CUTS_MAX: usize = 256;
@@ -92,7 +97,7 @@ impl BillRun {
             let begun = Instant::now();
             let rows = u32::try_from(exceptions.customers).unwrap_or(u32::MAX);
             let lists = listed_at.is_none_or(|at| !exceptions.done && at + rest * rows <= begun);
-            let listed_open = PLAIN_AHEAD.saturating_add(self.refusals.roots.len().try_into().unwrap_or(u32::MAX));
+            let listed_open = u32::try_from(self.window() + self.refusals.roots.len()).unwrap_or(u32::MAX);
             let (cycle, counts_only) = (Some(self.cycle), !lists);
             let asked = RosterQuery { cycle, counts_plain: true, listed_open, counts_only, ..Default::default() };
             let parts = roster::all(&self.context, &asked, |_| Freshness::Linearizable).await?;
@@ -147,6 +152,12 @@ impl BillRun {
             }
             sleep(PROGRESS_INTERVAL).await;
         }
+    }
+
+    /// The customers of a shard that may wait for their bills at once.
+    fn window(&self) -> usize {
+        let shards = self.context.meta.map().map_or(1, |map| map.shards().len().max(1));
+        (CLOSING_MAX / shards).max(CUTS_MAX)
     }
 
     /// Moves the customers whose bills are lost from `issued` to `left`.
@@ -230,9 +241,12 @@ impl BillRun {
         // A customer is decoded from its cutoff until its bills are issued.
         let counted = part.plain.iter().filter(|_| has_one_close(part)).map(|slot| slot.cut as usize).sum::<usize>();
         let waiting = counted + part.rows.iter().filter(|row| row.standing == CycleStage::Cut).count();
-        let room = (PLAIN_AHEAD as usize).max(part.rows.len() / ROUNDS_MAX).saturating_sub(waiting);
-        let batch = if has_one_close(part) { CUTS_MAX } else { SINGLE_CUTS_MAX };
-        for roots in open.chunks(batch).take(room.div_ceil(batch)) {
+        let (window, batch) = match has_one_close(part) {
+            true => (self.window(), CUTS_MAX),
+            false => ((PLAIN_AHEAD as usize).max(part.rows.len() / ROUNDS_MAX), SINGLE_CUTS_MAX),
+        };
+        let room = window.saturating_sub(waiting).min(open.len());
+        for roots in open[..room].chunks(batch) {
             refusals.roots.extend(self.cut_roots(part, roots).await?);
         }
         Ok(refusals)

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use reckoner_raft::error::Error;
 use reckoner_sdk::task;
 use reckoner_shard::base::id::{AccountId, Slot};
@@ -22,8 +21,9 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::agreement::{Agreement, PlainOutcome};
+use super::batching::enough;
 use super::numbering::BillBatch;
-use super::{restore_wait, thresholds, top_ups};
+use super::{recalls, restore_wait, thresholds, top_ups};
 use crate::base::test_clock::TimedLoop;
 use crate::drive::admin::versions::Versions;
 use crate::drive::moves::levels;
@@ -32,8 +32,8 @@ use crate::replica::actor::DueQuestion;
 use crate::replica::bills_due::{BillsDue, DueBills};
 use crate::replica::folds::{FoldOutcome, FoldTask};
 use crate::replica::shard::Shard;
+use crate::routing::books;
 use crate::routing::context::Context;
-use crate::routing::{books, recall};
 
 /// Customers of a shard that are cut and wait for their bills, about: enough to keep the processors busy between
 /// two looks. A cut keeps a frozen copy of its slot until it is folded, so a month is not cut all at once.
@@ -63,9 +63,6 @@ const REST_A_FOLD: Duration = Duration::from_millis(1);
 
 /// Pages of history that one entry makes: usage waits behind it.
 const PAGES_MAX: usize = 32;
-
-/// How long corrections wait after a page of history could not be had.
-const RECALL_RETRY: Duration = Duration::from_secs(5);
 
 /// Bytes of bills in one entry, about: usage waits behind an entry, so it stays small. One hierarchy's bills are never
 /// divided.
@@ -248,7 +245,7 @@ impl CycleClock {
                 DueStep::BillingRun(cause) => commands.push(Command::StartBillingRun { root, cycle, cause }),
                 DueStep::Bill { run } => tasks.push(FoldTask { root, cycle, run }),
                 DueStep::Store => drop(to_store.insert((due.slot, cycle))),
-                DueStep::Recall => to_recall.push((root, cycle)),
+                DueStep::Recall => to_recall.push(root),
                 DueStep::SubscriptionEvents => {
                     commands.push(books::command(&self.context, (due.slot, SlotAction::SubscriptionEvents { root })))
                 }
@@ -260,7 +257,7 @@ impl CycleClock {
         commands.extend(cut_commands(found.machine, to_cut, false));
         commands.extend(to_store.into_iter().take(PAGES_MAX).map(|(slot, cycle)| Command::StoreCycle { slot, cycle }));
         if !to_recall.is_empty() && self.recalls.as_ref().is_none_or(JoinHandle::is_finished) {
-            self.recalls = Some(task::spawn(recall_all(self.context.clone(), self.shard.clone(), to_recall)));
+            self.recalls = Some(task::spawn(recalls::recall_due(self.context.clone(), self.shard.clone(), to_recall)));
         }
 
         let (plain, to_cut): (Vec<PlainDue>, Vec<PlainDue>) =
@@ -481,25 +478,6 @@ pub fn compactions(customers: impl Iterator<Item = (Slot, CycleId)>) -> Vec<Vec<
         entries.push(some.iter().map(|&((slot, cycle), _)| Command::Compact { slot, cycle }).collect());
     }
     entries
-}
-
-/// How many of the first sizes it takes to have `wanted` together; all where they have less.
-pub fn enough(sizes: impl Iterator<Item = usize>, wanted: usize) -> usize {
-    sizes.scan(0, |sum, size| Some(std::mem::replace(sum, *sum + size))).take_while(|before| *before < wanted).count()
-}
-
-/// Brings stored cycles back, all at once, so that their entries share flushes.
-async fn recall_all(context: Arc<Context>, shard: Shard, cycles: Vec<(AccountId, CycleId)>) {
-    let results = join_all(cycles.iter().map(|(root, cycle)| recall::recall(&context, root, *cycle))).await;
-    shard.wake().notify_one();
-    if let Some(((root, cycle), Err(error))) = cycles.iter().zip(results).find(|(_, result)| result.is_err()) {
-        tracing::warn!(
-            %root, %cycle, reason = error.status().message(),
-            "a correction is delayed: its billing cycle could not be loaded from the archive"
-        );
-        drop((context, shard));
-        tokio::time::sleep(RECALL_RETRY).await;
-    }
 }
 
 /// Characters of a command in a log line: one may carry thousands of bills.

@@ -1,8 +1,10 @@
 //! Loops that close cycles and issue threshold bills.
 
 mod agreement;
+pub(crate) mod batching;
 pub mod cycle_clock;
 mod numbering;
+mod recalls;
 mod restore_wait;
 pub(crate) mod thresholds;
 mod top_ups;

@@ -14,8 +14,8 @@ pub const FIRST: u32 = 1;
 /// opens, and is raised first.
 pub const OLDEST_SERVED: u32 = 3;
 
-/// The newest format that this program knows. Formats 2 to 4 are encoded like format 1. Each may hold state of the
-/// machine version with its number, which an older program cannot apply.
+/// The newest format that this program knows. Each may hold state of the machine version with its number, which an
+/// older program cannot apply. Format 4 also compresses the contents of bill files.
 pub const NEWEST: u32 = 4;
 
 /// A message that cannot be read: what was wrong with it.

@@ -73,9 +73,9 @@ pub trait BillStore: Send + Sync + 'static {
         self.put(vec![(*id, bytes)])
     }
 
-    /// The same for many contents.
-    fn mend_many(&self, contents: Vec<(ContentId, Bytes)>) -> io::Result<()> {
-        contents.into_iter().try_for_each(|(id, bytes)| self.mend(&id, bytes))
+    /// As [`BillStore::put`], but a disk keeps two copies of each page, so that a node alone survives a bad sector.
+    fn put_pages(&self, pages: Vec<(ContentId, Bytes)>) -> io::Result<()> {
+        self.put(pages)
     }
 
     /// Makes everything that was put durable.
@@ -170,6 +170,20 @@ impl DiskBills {
         Ok(Some(opened))
     }
 
+    /// A content with a file of its own has one copy.
+    fn put_copies(&self, contents: Vec<(ContentId, Bytes)>, copies: u64) -> io::Result<()> {
+        let mut others = Vec::with_capacity(contents.len());
+        for (id, bytes) in contents {
+            match self.files_of(&id) {
+                Some(files) if files.has(&id.hash)? => (),
+                Some(files) => files.put(&id.hash, &bytes)?,
+                None => others.push((id, bytes)),
+            }
+        }
+        let put = |(cycle, slots)| self.packs(cycle, true)?.expect("it is made").put_slots(slots, copies);
+        by_cycle(others).try_for_each(put)
+    }
+
     /// Reads one content after the other, with the index of its slot at hand where there is one.
     fn each<T: Default>(
         &self,
@@ -229,21 +243,11 @@ fn files_kept(packs: impl Iterator<Item = usize>) -> usize {
 
 impl BillStore for DiskBills {
     fn put(&self, contents: Vec<(ContentId, Bytes)>) -> io::Result<()> {
-        let mut others = Vec::with_capacity(contents.len());
-        for (id, bytes) in contents {
-            match self.files_of(&id) {
-                Some(files) if files.has(&id.hash)? => (),
-                Some(files) => files.put(&id.hash, &bytes)?,
-                None => others.push((id, bytes)),
-            }
-        }
-        by_cycle(others).try_for_each(|(cycle, slots)| self.packs(cycle, true)?.expect("it is made").put_slots(slots))
+        self.put_copies(contents, 1)
     }
 
-    fn mend_many(&self, contents: Vec<(ContentId, Bytes)>) -> io::Result<()> {
-        let (runs, others): (Vec<_>, Vec<_>) = contents.into_iter().partition(|(id, _)| self.files_of(id).is_some());
-        runs.into_iter().try_for_each(|(id, bytes)| self.mend(&id, bytes))?;
-        by_cycle(others).try_for_each(|(cycle, slots)| self.packs(cycle, true)?.expect("it is made").mend_slots(&slots))
+    fn put_pages(&self, pages: Vec<(ContentId, Bytes)>) -> io::Result<()> {
+        self.put_copies(pages, 2)
     }
 
     fn get(&self, id: &ContentId) -> io::Result<Option<Bytes>> {

@@ -4,6 +4,7 @@ pub(crate) mod backups;
 pub mod bills;
 pub mod blobs;
 pub mod catalogues;
+mod compression;
 pub mod content;
 pub mod database;
 pub(crate) mod headrooms;

@@ -18,6 +18,7 @@ use reckoner_raft::store::page_cache::CacheTail;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::Slot;
 
+use super::compression::{compress, decompress};
 use super::database::DiskAccess;
 
 /// Contents of one pack: what is lost at most where both of its blocks are damaged.
@@ -38,6 +39,9 @@ const UNREADABLE: i32 = 5;
 
 /// The bits that one content sets in the filter of its pack.
 const FILTER_BITS: usize = 4;
+
+/// Set in the length that a block gives a compressed content.
+const IS_COMPRESSED: u64 = 1 << 63;
 
 /// A filter that every pack matches.
 const ANY: u64 = 0;
@@ -84,7 +88,11 @@ pub struct Extent {
     hash: Hash,
     begin: u64,
     length: u64,
+    is_compressed: bool,
 }
+
+/// Contents of one slot as they are written, each with the row of its block.
+type EncodedContents = (Slot, Vec<((Hash, u64), Bytes)>);
 
 /// What a disk has of one content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -217,40 +225,45 @@ impl PackStore {
     /// # Errors
     /// The disk's; [`io::ErrorKind::StorageFull`] while it has no room for them.
     pub fn put(&self, slot: Slot, contents: Vec<(Hash, Bytes)>) -> io::Result<()> {
-        self.put_slots(vec![(slot, contents)])
+        self.put_slots(vec![(slot, contents)], 1)
     }
 
-    /// The same for several slots, each named once. They share their writes.
+    /// The same for several slots, each named once, with some `copies` of each new content. They share their writes.
     ///
     /// # Errors
     /// As [`PackStore::put`].
-    pub fn put_slots(&self, mut slots: Vec<SlotContents>) -> io::Result<()> {
+    pub fn put_slots(&self, slots: Vec<SlotContents>, copies: u64) -> io::Result<()> {
+        let mut slots = Vec::from_iter(slots.into_iter().map(|contents| self.encode(contents)));
         let mut end = self.end.lock();
         for (slot, contents) in &mut slots {
-            let mut known = self.hashes_near(*slot, contents.iter().map(|(hash, _)| hash))?;
-            contents.retain(|(hash, _)| known.insert(*hash));
+            let mut known = self.hashes_near(*slot, contents.iter().map(|((hash, _), _)| hash))?;
+            contents.retain(|((hash, _), _)| known.insert(*hash));
         }
         let mut new = slots.iter().flat_map(|(_, contents)| contents).peekable();
         if new.peek().is_none() {
             return Ok(());
         }
-        let bytes = new.map(|(_, bytes)| bytes.len() as u64).sum();
-        self.disk.room.ask(bytes, &format!("bills in {}", self.path.display()))?;
-        self.put_packs(&mut end, &slots)
+        let bytes: u64 = new.map(|(_, bytes)| bytes.len() as u64).sum();
+        self.disk.room.ask(copies * bytes, &format!("bills in {}", self.path.display()))?;
+        (0..copies).try_for_each(|_| self.put_packs(&mut end, &slots))
     }
 
     /// Puts a content whatever is here under its hash: a reader takes the one that is right.
     pub fn mend(&self, slot: Slot, hash: Hash, bytes: Bytes) -> io::Result<()> {
-        self.mend_slots(&[(slot, vec![(hash, bytes)])])
+        let contents = self.encode((slot, vec![(hash, bytes)]));
+        self.put_packs(&mut self.end.lock(), &[contents])
     }
 
-    /// The same for many contents.
-    pub fn mend_slots(&self, slots: &[SlotContents]) -> io::Result<()> {
-        self.put_packs(&mut self.end.lock(), slots)
+    fn encode(&self, (slot, contents): SlotContents) -> EncodedContents {
+        let encode = |(hash, bytes): (Hash, Bytes)| match compress(&bytes, &self.disk.formats) {
+            Some(compressed) => ((hash, compressed.len() as u64 | IS_COMPRESSED), compressed),
+            None => ((hash, bytes.len() as u64), bytes),
+        };
+        (slot, contents.into_iter().map(encode).collect())
     }
 
     /// Writes until a flush is due, and then goes on.
-    fn put_packs(&self, end: &mut End, slots: &[SlotContents]) -> io::Result<()> {
+    fn put_packs(&self, end: &mut End, slots: &[EncodedContents]) -> io::Result<()> {
         let packs = slots.iter().flat_map(|(slot, all)| all.chunks(PACK_CONTENTS_MAX).map(|some| (*slot, some)));
         let mut packs = packs.peekable();
         while packs.peek().is_some() {
@@ -260,7 +273,7 @@ impl PackStore {
             let (mut at, mut written) = (end.written, Vec::new());
             while let Some((slot, contents)) = packs.next_if(|_| written.is_empty() || at - end.flushed < UNFLUSHED_MAX)
             {
-                let rows = contents.iter().map(|(hash, bytes)| (*hash, bytes.len() as u64)).collect();
+                let rows = contents.iter().map(|(row, _)| *row).collect();
                 let mut block = Block { is_last: false, slot, flushed: end.flushed, rows };
                 file.write_all(&block.to_bytes(&self.disk.formats))?;
                 contents.iter().try_for_each(|(_, bytes)| file.write_all(bytes))?;
@@ -274,7 +287,7 @@ impl PackStore {
             end.written = at;
             for (slot, pack, contents) in written {
                 self.add_pack(slot, pack);
-                self.lost.write().retain(|(of, hash)| *of != slot || !contents.iter().any(|(new, _)| new == hash));
+                self.lost.write().retain(|(of, hash)| *of != slot || !contents.iter().any(|((new, _), _)| new == hash));
             }
             if end.written - end.flushed >= UNFLUSHED_MAX {
                 self.flush_to(end)?;
@@ -311,7 +324,8 @@ impl PackStore {
         for pack in packs {
             let mut begin = pack.begin;
             for (hash, length) in self.block(pack.block)?.into_iter().flat_map(|block| block.rows) {
-                index.push(Extent { hash, begin, length });
+                let (length, is_compressed) = (length & !IS_COMPRESSED, length & IS_COMPRESSED != 0);
+                index.push(Extent { hash, begin, length, is_compressed });
                 begin += length;
             }
         }
@@ -354,8 +368,11 @@ impl PackStore {
     fn copy_at(&self, extent: &Extent) -> io::Result<Option<Bytes>> {
         // A block names what was written, so memory for it was there before.
         let mut bytes = vec![0; extent.length as usize];
-        let is_sound = self.read_at(&mut bytes, extent.begin)? && blake3::hash(&bytes).as_bytes() == &extent.hash;
-        Ok(is_sound.then(|| bytes.into()))
+        if !self.read_at(&mut bytes, extent.begin)? {
+            return Ok(None);
+        }
+        let plain = if extent.is_compressed { decompress(&bytes) } else { Some(bytes) };
+        Ok(plain.filter(|plain| blake3::hash(plain).as_bytes() == &extent.hash).map(Bytes::from))
     }
 
     /// The hashes of everything that is here of a slot.
@@ -439,7 +456,7 @@ impl Block {
     }
 
     fn contents_length(&self) -> u64 {
-        self.rows.iter().map(|(_, length)| length).sum()
+        self.rows.iter().map(|(_, length)| length & !IS_COMPRESSED).sum()
     }
 
     fn to_bytes(&self, formats: &Formats) -> Vec<u8> {
@@ -525,14 +542,37 @@ mod tests {
         let of_slot = |slot: u16| [usize::from(slot), (UNFLUSHED_MAX / 50) as usize].map(content).to_vec();
         let slots: Vec<SlotContents> = (0..70).map(|slot| (Slot(slot), of_slot(slot))).collect();
         let store = month.open();
-        store.put_slots(slots.clone()).unwrap();
-        store.put_slots(slots.clone()).unwrap();
+        store.put_slots(slots.clone(), 1).unwrap();
+        store.put_slots(slots.clone(), 1).unwrap();
         store.flush().unwrap();
         for store in [store, month.open()] {
             assert_eq!(store.count(), 70, "what is there is not written again");
             for (slot, contents) in &slots {
                 assert!(contents.iter().all(|(hash, bytes)| store.get(*slot, hash).unwrap().as_ref() == Some(bytes)));
                 assert_eq!(store.get(Slot(slot.0 + 1), &contents[0].0).unwrap(), None);
+            }
+        }
+    }
+
+    #[test]
+    fn a_page_is_compressed_once_all_nodes_can_read_that() {
+        let (hash, page) = content(100_000);
+        for (format, is_compressed) in [(3, false), (4, true)] {
+            let month = Month(tempfile::tempdir().unwrap());
+            let disk = DiskAccess { formats: Formats::new(4, format), ..DiskAccess::of(month.0.path()) };
+            PackStore::open(&month.path(), disk)
+                .unwrap()
+                .put_slots(vec![(Slot(7), vec![(hash, page.clone())])], 2)
+                .unwrap();
+            let sound = std::fs::read(month.path()).unwrap();
+            assert_eq!(sound.len() < 2_000, is_compressed);
+
+            // The other copy serves, whichever byte is damaged.
+            for at in (0..sound.len()).step_by(sound.len() / 300 + 1) {
+                let mut damaged = sound.clone();
+                damaged[at] ^= 16;
+                std::fs::write(month.path(), &damaged).unwrap();
+                assert_eq!(month.open().get(Slot(7), &hash).unwrap().as_ref(), Some(&page), "byte {at}");
             }
         }
     }

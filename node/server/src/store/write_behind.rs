@@ -45,11 +45,7 @@ impl WriteBehind {
         if queued.is_empty() {
             return Ok(());
         }
-        let ids: Vec<ContentId> = queued.keys().copied().collect();
-        let new = self.store.missing(&ids)?;
-        self.store.put(queued.clone().into_iter().collect())?;
-        // A page leads to the bills of many customers. With a second copy, a node alone survives a bad sector in it.
-        self.store.mend_many(new.iter().filter(|id| !id.is_id_run()).map(|id| (*id, queued[id].clone())).collect())?;
+        self.store.put_pages(queued.clone().into_iter().collect())?;
         self.store.flush()?;
         self.queue.lock().retain(|id, _| !queued.contains_key(id));
         Ok(())

@@ -43,7 +43,7 @@ pub async fn cycles_with(
     if !cycles.is_stored(cycle) {
         return Ok(CyclesWith { cycles, in_page: view.recalled_contents.clone() });
     }
-    let stored = stored(resources, view, root, cycle).await?;
+    let stored = stored(resources, view, (root, cycle), &mut None).await?;
     Ok(CyclesWith { cycles: Arc::new(read_record(&stored.record)?), in_page: stored.contents_by_hash() })
 }
 
@@ -59,7 +59,7 @@ pub async fn recalled(
 ) -> Result<Arc<View>, Refusal> {
     let mut view = view.clone();
     while let Some(carried) = view.cycles(root)?.carried.clone().filter(|carried| needs_more(carried)) {
-        let stored = Box::pin(stored(resources, &view, root, carried.until.previous())).await?;
+        let stored = Box::pin(stored(resources, &view, (root, carried.until.previous()), &mut None)).await?;
         Arc::make_mut(&mut view).recall(root, &stored)?;
     }
     Ok(view)
@@ -104,6 +104,9 @@ pub(crate) async fn pages(
     Ok(pages)
 }
 
+/// The page that was read last. The next customer of a slot is often in it too.
+pub type LatestPage = Option<(Hash, Arc<HistoryPage>)>;
+
 /// A hierarchy's stored cycle.
 ///
 /// # Errors
@@ -111,12 +114,16 @@ pub(crate) async fn pages(
 pub async fn stored(
     resources: &Arc<Resources>,
     view: &View,
-    root: &AccountId,
-    cycle: CycleId,
+    (root, cycle): (&AccountId, CycleId),
+    latest: &mut LatestPage,
 ) -> Result<StoredCycle, Refusal> {
     let (mut correction, mut search) = (None, view.search_pages(root, cycle)?);
     while let Some(hash) = search.next() {
-        let page = Arc::new(page(resources, ContentId { cycle, slot: slot_of(root.as_str()), hash }).await?);
+        let page = match latest.take().filter(|(known, _)| *known == hash) {
+            Some((_, page)) => page,
+            None => Arc::new(page(resources, ContentId { cycle, slot: slot_of(root.as_str()), hash }).await?),
+        };
+        *latest = Some((hash, page.clone()));
         search.expand(&*page);
         if page.corrects(root) {
             correction = Some(page);

@@ -12,7 +12,7 @@ use reckoner_shard::placement::slot_of;
 use super::context::Context;
 use super::shard_client::{self, Freshness};
 use crate::base::error::ApiError;
-use crate::peers::history::stored;
+use crate::peers::history::{LatestPage, stored};
 
 /// Brings a cycle and all later ones back into the memory of every replica, until the hierarchy's next close.
 ///
@@ -26,7 +26,7 @@ pub async fn recall(context: &Arc<Context>, root: &AccountId, cycle: CycleId) ->
         if !view.cycles(root)?.is_stored(cycle) {
             return Ok(());
         }
-        let Some(command) = recall_command(context, &view, root).await? else { return Ok(()) };
+        let Some(command) = recall_command(context, &view, root, &mut None).await? else { return Ok(()) };
         let (_, mut outcomes, _) = shard_client::execute_in(context, slot, &[command]).await?;
         if let Some(CommandOutcome::Refused(refusal)) = outcomes.pop()
             && refusal.reason != Reason::VersionConflict
@@ -44,13 +44,14 @@ pub(crate) async fn recall_command(
     context: &Arc<Context>,
     view: &View,
     root: &AccountId,
+    latest: &mut LatestPage,
 ) -> Result<Option<Command>, Refusal> {
     let customer = view.root(root)?;
     if customer.oldest_in_memory() <= customer.first() {
         return Ok(None);
     }
     let cycle = customer.oldest_in_memory().previous();
-    let stored = stored(context, view, root, cycle).await?;
+    let stored = stored(context, view, (root, cycle), latest).await?;
     // A record that the machine would reject for good must not be proposed again and again.
     view.only(&[slot_of(root.as_str())]).recall(root, &stored)?;
     Ok(Some(Command::RecallCycle { root: root.clone(), cycle, stored }))

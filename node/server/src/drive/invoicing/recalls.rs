@@ -18,7 +18,7 @@ use crate::routing::recall::recall_command;
 /// The customers whose cycles are in memory at once.
 const CUSTOMERS_MAX: usize = 256;
 
-/// Each read holds an archive page in memory.
+/// The slots that are read at once. Each holds an archive page in memory.
 const READS_AT_ONCE: usize = 8;
 
 /// Cycles join a log entry until it has this size.
@@ -67,11 +67,16 @@ async fn read_cycles(
     customers: &[AccountId],
 ) -> Vec<(AccountId, Result<Option<Command>, Refusal>)> {
     let view = &view;
-    let read = |root: AccountId| async move {
-        let result = recall_command(context, view, &root).await;
-        (root, result)
+    let read_slot = |roots: Vec<AccountId>| async move {
+        let (mut results, mut latest) = (Vec::new(), None);
+        for root in roots {
+            let result = recall_command(context, view, &root, &mut latest).await;
+            results.push((root, result));
+        }
+        results
     };
-    stream::iter(customers.to_vec()).map(read).buffered(READS_AT_ONCE).collect().await
+    let slots = customers.chunk_by(|one, next| slot_of(one.as_str()) == slot_of(next.as_str()));
+    stream::iter(Vec::from_iter(slots.map(<[_]>::to_vec))).map(read_slot).buffered(READS_AT_ONCE).concat().await
 }
 
 fn size_of_cycle(command: &Command) -> usize {

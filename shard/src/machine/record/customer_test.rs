@@ -6,9 +6,10 @@ use super::customer::TEST_BODY_BYTES_MAX;
 use crate::base::rules::MACHINE_VERSION;
 use crate::machine::changes::grants_test::{credit, grant, top_up};
 use crate::machine::changes::subscriptions_test::{change, start, with_plans_in};
+use crate::machine::command::Command;
 use crate::machine::state::State;
 use crate::machine::tests::test_bill_store::TestBillStore;
-use crate::machine::tests::test_shard::{TestShard, account, time};
+use crate::machine::tests::test_shard::{TestShard, account, enrolment, standard, time};
 
 /// A customer that has changed its plan, got a credit and bought a top-up, after its first close.
 pub(in crate::machine) fn after_a_month(machine: u32) -> TestBillStore {
@@ -63,4 +64,21 @@ fn a_record_does_not_grow_with_the_months() {
     };
     let (early, late) = (bytes_after(14), bytes_after(36));
     assert!(late <= early + 64 && late < 1_500, "{early} bytes, and {late} three years later");
+}
+
+#[test]
+fn a_sign_up_and_its_calls_store_no_contract_document() {
+    let mut store = with_plans_in(TestBillStore::of(TestShard::new()));
+    let plan = r#","subscriptions":[{"id":"main","account":"$customer","plan":"team","from":"1970-01-01"}]"#;
+    store.shard.ok(Command::Enrol(enrolment(&[("acme", 1)], Some(&standard("", plan)))));
+    let body =
+        |store: &mut TestBillStore| store.shard.state.view().root(&account("acme")).unwrap().stored().body.clone();
+    assert_eq!(body(&mut store), None);
+
+    store.shard.stamp = time("2024-09-25");
+    change(&mut store, "2024-09-25", json!({"plan": "yearly", "settle": "time"})).unwrap();
+    grant(&mut store, &credit("welcome", "5")).unwrap();
+    grant(&mut store, &top_up("order-1", "50")).unwrap();
+    let body = body(&mut store).unwrap();
+    assert!(!String::from_utf8_lossy(&body).contains(r#""kind""#) && body.len() < 1_500, "{} bytes", body.len());
 }

@@ -16,11 +16,10 @@ use reckoner_shard::billing::adjustments::refund::refund_under;
 use reckoner_shard::billing::body::bill::{BillBody, postings};
 use reckoner_shard::billing::body::codec::{body_hash, decode, encode};
 use reckoner_shard::billing::invoicing::cycle::BillHash;
-use reckoner_shard::billing::invoicing::difference::after;
 use reckoner_shard::billing::invoicing::kind::{Cause, Refund, Void};
-use reckoner_shard::billing::plans::quote::{Quote, quote};
 use reckoner_shard::contract::changes::request::ChangeRequest;
 use reckoner_shard::contract::grant_request::{Benefit, ClauseGrant, GrantRequest};
+use reckoner_shard::machine::authorization::quote::Quote;
 use reckoner_shard::machine::authorization::rater::Rater;
 use reckoner_shard::machine::command::{BilledRoot, Command, CommandOutcome};
 use reckoner_shard::machine::customers::amendment::NO_CONTRACT;
@@ -146,9 +145,8 @@ impl Customer {
         let (request, cycle) = (ChangeRequest::Subscription(self.request(id, fields)), self.cycle());
         let ((source, earlier), view) = (self.source(cycle), self.view());
         let proposal = view.propose(&root(), (request, &[]), cycle, &self.machine.store).ok()?;
-        let input = after(source.input(), &earlier);
-        let contracts = [input.contract, Some(proposal.contract())];
-        Some(quote((&input, &earlier), contracts, (proposal.subject(), self.machine.stamp)).unwrap())
+        let (rater, now) = (Rater::of(&source, &earlier, self.machine.stamp), self.machine.stamp);
+        Some(rater.quote(proposal.contract(), &earlier, (proposal.subject(), now)).unwrap())
     }
 
     /// The warnings of a coupon that is not granted.

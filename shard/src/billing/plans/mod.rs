@@ -1,5 +1,6 @@
 //! Recurring fees, plan discounts, purchases and credit grants.
 
+pub(crate) mod advance_charges;
 mod advance_terms;
 pub(super) mod fees;
 pub mod grants;
@@ -10,5 +11,4 @@ mod plan_discounts;
 mod plan_fees;
 pub mod plan_purchases;
 pub mod plan_terms;
-pub mod quote;
 pub(super) mod subscribed_fee;

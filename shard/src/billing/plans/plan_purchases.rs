@@ -1,8 +1,8 @@
 //! Bills a plan's advance fees on their day, with their discounts, credits and taxes (docs/pricing/rules/bills.md).
 
+pub use super::advance_charges::charged_ahead;
 use super::advance_terms::advance_terms;
 use super::plan_terms::expand;
-pub use super::quote::charged_ahead;
 use crate::base::id::ClauseId;
 use crate::billing::body::bill::{BillBody, Line, Source};
 use crate::billing::fold::fold;

@@ -7,6 +7,7 @@ pub mod change;
 pub mod headroom;
 pub mod holds;
 pub mod pending;
+pub mod quote;
 pub mod rater;
 pub mod round;
 pub mod screening;

@@ -1,4 +1,4 @@
-//! Rates one open cycle several times, with different pending usage, and reads balances and caps off the bills.
+//! Rates one open cycle several times, with different pending usage, and reads balances, caps and quotes off the bills.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use crate::billing::plans::plan_terms::User;
 use crate::billing::standing::cap_totals::{CapTotal, FeeTotals, cap_totals};
 use crate::billing::standing::entitlements::{CurrentCap, CurrentEntitlements};
 use crate::billing::standing::merging::{merge_accounts, tolerance};
-use crate::contract::terms::{Clause, Mechanism};
+use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::machine::invoicing::fold_source::{FoldCounter, FoldSource};
 use crate::pricing::catalogue::SkuIndex;
 
@@ -131,7 +131,7 @@ impl<'a> Rater<'a> {
         if !self.entitlements.has_unfunded_cap() {
             return self.current_wallets();
         }
-        Ok(self.rate(&FoldInput { counters: self.counters.clone(), ..self.input.clone() })?.wallets)
+        Ok(self.rate(&self.closing_input())?.wallets)
     }
 
     /// The credits and prepayments of the cycle.
@@ -192,6 +192,16 @@ impl<'a> Rater<'a> {
                 (sum.granted.0.saturating_add(grant.units.0), sum.left.0.saturating_add(left.0));
         }
         sums.into_values()
+    }
+
+    pub(super) fn closing_input(&self) -> FoldInput<'a> {
+        FoldInput { counters: self.counters.clone(), ..self.input.clone() }
+    }
+
+    /// Its input without usage, and its contract with the plans expanded, if it has any.
+    pub(super) fn into_expanded(self) -> (FoldInput<'a>, Option<Contract>) {
+        let terms = self.terms.into_inner().unwrap_or_else(|| ExpandedTerms::of(&self.input));
+        (self.input, terms.expanded)
     }
 
     pub(super) fn interim_input(&self, counters: &[Counter<'a>]) -> FoldInput<'a> {

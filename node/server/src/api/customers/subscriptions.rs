@@ -14,7 +14,6 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::input::{FoldError, FoldInput};
 use reckoner_shard::billing::invoicing::difference::after;
-use reckoner_shard::billing::plans::quote::{Quote, quote};
 use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::payer::Purchase;
@@ -23,6 +22,8 @@ use reckoner_shard::contract::document::{ChangeDocument, Settle, SubscriptionDoc
 use reckoner_shard::contract::subscription_history::SubscriptionHistory;
 use reckoner_shard::contract::terms::Contract;
 use reckoner_shard::contract::timeline::timeline;
+use reckoner_shard::machine::authorization::quote::Quote;
+use reckoner_shard::machine::authorization::rater::Rater;
 use reckoner_shard::machine::changes::proposal::Proposal;
 use reckoner_shard::machine::command::{Command, Done};
 use reckoner_shard::machine::state::RootRow;
@@ -154,7 +155,7 @@ async fn prepare(
             false => row.terms_in(cycle, &catalogue)?.map(Arc::new),
         };
         let after = proposal.terms(&row, &catalogue)?;
-        let preview = preview(&source, &catalogue, [before.as_deref(), Some(&after)], (id, day, cycle));
+        let preview = preview(&source, &catalogue, (before.as_deref(), &after), (id, day, cycle), view.stamp);
         let preview = preview.map_err(|error| ApiError::invalid(error.to_string()))?;
         let Quote { due, estimates, currency, .. } = preview;
         let is_at_once = proposal.contract().plans().any(|(own, _)| own.id.as_str() == id && own.at_once);
@@ -199,15 +200,16 @@ async fn prepare(
 fn preview(
     source: &Source,
     newest: &Catalogue,
-    contracts: [Option<&Contract>; 2],
+    (contract, changed): (Option<&Contract>, &Contract),
     (id, day, cycle): (&str, Timestamp, CycleId),
+    now: Timestamp,
 ) -> Result<Quote, FoldError> {
     let earlier = if cycle == source.fold.cycle { &source.earlier[..] } else { &[] };
     let mut input = after(source.fold.input(), earlier);
     if cycle != source.fold.cycle {
         input = FoldInput { cycle, catalogue: newest, counters: Vec::new(), without_history: true, ..input };
     }
-    quote((&input, earlier), contracts, (id, day))
+    Rater::new(FoldInput { contract, ..input }, now).quote(changed, earlier, (id, day))
 }
 
 fn summaries(row: &RootRow, catalogue: &Catalogue, today: Timestamp) -> Vec<SubscriptionSummary> {

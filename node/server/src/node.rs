@@ -122,9 +122,10 @@ impl Node {
         let founding = cluster.map(|cluster| (cluster, config.own_id()));
         let later = identity_check::at_start(&config, &secret, &data, &own, listener.address, founding).await?;
         if let Some((generation, identity)) = later.zip(data.identity()?) {
-            tracing::warn!("{}", identity_check::ROLLED_BACK);
             data.doubt()?;
             data.write_generations(&data.generations().into_iter().chain([(identity.node_id, generation)]).collect())?;
+            // An operator may restart the node on this message, so the doubt is on disk first.
+            tracing::warn!("{}", identity_check::ROLLED_BACK);
         }
         if let Some(cluster) = cluster {
             data.write_identity(&Identity::of_founder(cluster, &config, &own))?;

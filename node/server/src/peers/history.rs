@@ -85,7 +85,7 @@ pub async fn closes(
     Ok(closes)
 }
 
-/// The pages of a slot's cycle by hash, without those that are lost.
+/// The pages of a slot's cycle by hash, without those that are lost: all, or those that may hold some `customers`.
 ///
 /// # Errors
 /// A node that may have one does not answer.
@@ -93,8 +93,9 @@ pub(crate) async fn pages(
     resources: &Arc<Resources>,
     data: &SlotData,
     cycle: CycleId,
+    customers: Option<&[&AccountId]>,
 ) -> Result<BTreeMap<Hash, Bytes>, String> {
-    let (mut pages, mut search) = (BTreeMap::new(), data.search_pages(cycle, None));
+    let (mut pages, mut search) = (BTreeMap::new(), data.search_pages(cycle, customers));
     while let Some(hash) = search.next() {
         if let Some(bytes) = contents::read_unless_lost(resources, ContentId { cycle, slot: data.slot, hash }).await? {
             search.expand(&HistoryPage::read(&bytes).map_err(|refusal| refusal.detail)?);

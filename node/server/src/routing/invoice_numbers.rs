@@ -214,10 +214,10 @@ async fn read_cycle(
     cycle: CycleId,
     customers: BTreeSet<AccountId>,
 ) -> Result<BTreeMap<BillKey, String>, String> {
-    let pages = history::pages(context, &data, cycle).await?;
+    let pages = history::pages(context, &data, cycle, Some(&Vec::from_iter(&customers))).await?;
     let list = move || {
         let content = |id: &ContentId| pages.get(&id.hash).map(|bytes| bytes.to_vec());
-        let stored = MonthPages::read(&data, cycle, &content);
+        let stored = MonthPages::read_for(&data, cycle, Some(&Vec::from_iter(&customers)), &content);
         let (month, mut found) = (stored.by_customer(), BTreeMap::new());
         for customer in &customers {
             let bills = data.roots.number_of(customer).and_then(|root| month.bills(&data.roots[root]));

@@ -68,7 +68,7 @@ pub async fn here(context: &Arc<Context>, request: NumbersRequest) -> Result<Num
     }
 
     for (data, cycle, numbers) in on_worker(context, move || locate(&view, &request.numbers)).await? {
-        let pages = history::pages(context, &data, cycle).await.map_err(ApiError::unavailable)?;
+        let pages = history::pages(context, &data, cycle, None).await.map_err(ApiError::unavailable)?;
         let node = context.clone();
         let read = move || {
             let content =

@@ -335,7 +335,7 @@ impl StoredCycle {
 impl View {
     /// The pages that may hold a customer's cycle.
     pub fn search_pages(&self, root: &AccountId, cycle: CycleId) -> Result<PageSearch, Refusal> {
-        Ok(self.slot_of_root(root)?.search_pages(cycle, Some(root)))
+        Ok(self.slot_of_root(root)?.search_pages(cycle, Some(&[root])))
     }
 
     /// Brings a hierarchy's newest stored cycle back for this reader alone. A view does that for one hierarchy.

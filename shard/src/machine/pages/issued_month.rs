@@ -84,7 +84,17 @@ enum BodyPlace<'a> {
 
 impl<'a> MonthPages<'a> {
     pub fn read(data: &SlotData, cycle: CycleId, contents: PageReader<'a>) -> MonthPages<'a> {
-        let mut search = data.search_pages(cycle, None);
+        MonthPages::read_for(data, cycle, None, contents)
+    }
+
+    /// Reads only the pages that may hold some `customers`. No other customer may then be looked up.
+    pub fn read_for(
+        data: &SlotData,
+        cycle: CycleId,
+        customers: Option<&[&AccountId]>,
+        contents: PageReader<'a>,
+    ) -> MonthPages<'a> {
+        let mut search = data.search_pages(cycle, customers);
         let newest_first = std::iter::from_fn(|| {
             let bytes = contents(&ContentId { cycle, slot: data.slot, hash: search.next()? });
             Some(bytes.and_then(|bytes| HistoryPage::decode(&bytes[..]).ok()).inspect(|page| search.expand(page)))

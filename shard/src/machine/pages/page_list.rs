@@ -1,6 +1,7 @@
 //! The pages that a slot names. With many billing days and time zones, most pages hold one customer. The list of an
 //! old month is therefore moved into an index page, so that the month costs the slot one hash.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ use crate::machine::state::SlotData;
 /// passes each page that it has read to [`PageSearch::expand`].
 pub struct PageSearch {
     waiting: Vec<PageEntry>,
-    customer: Option<u32>,
+    customers: Option<BTreeSet<u32>>,
 }
 
 impl PageSearch {
@@ -39,16 +40,20 @@ impl Iterator for PageSearch {
     type Item = Hash;
 
     fn next(&mut self) -> Option<Hash> {
-        let may_hold = |page: &PageEntry| self.customer.is_none_or(|number| page.customers.contains(&number));
+        let may_hold = |page: &PageEntry| match &self.customers {
+            Some(numbers) => numbers.range(page.customers.start..).next().is_some_and(|n| page.customers.contains(n)),
+            None => true,
+        };
         std::iter::from_fn(|| self.waiting.pop()).find(may_hold).map(|page| page.hash)
     }
 }
 
 impl SlotData {
-    /// The pages of a cycle: all, or those that may hold one customer.
-    pub fn search_pages(&self, cycle: CycleId, customer: Option<&AccountId>) -> PageSearch {
+    /// The pages of a cycle: all, or those that may hold any of some customers.
+    pub fn search_pages(&self, cycle: CycleId, customers: Option<&[&AccountId]>) -> PageSearch {
         let waiting = self.pages.iter().filter(|page| page.cycle == cycle).cloned().collect();
-        PageSearch { waiting, customer: customer.and_then(|name| self.roots.number_of(name)) }
+        let customers = customers.and_then(|names| names.iter().map(|name| self.roots.number_of(name)).collect());
+        PageSearch { waiting, customers }
     }
 
     /// Makes a page the slot's newest of a cycle, and returns its hash.

@@ -1,5 +1,7 @@
 //! Every kind of customer is closed by the same two commands, and its cycle leaves the record with them.
 
+use std::cell::Cell;
+
 use prost::Message as _;
 
 use super::test_node::*;
@@ -10,8 +12,10 @@ use crate::base::rules::MACHINE_VERSION;
 use crate::base::time::CycleId;
 use crate::machine::command::{Command, Done, Enrolment};
 use crate::machine::encoding::wire_pages::HistoryPage;
+use crate::machine::invoicing::contents::ContentId;
 use crate::machine::invoicing::due::DueStep;
 use crate::machine::invoicing::history;
+use crate::machine::pages::issued_month::MonthPages;
 use crate::usage::segment_writer::HeadMode;
 
 #[test]
@@ -107,6 +111,20 @@ fn a_slot_keeps_one_hash_for_each_old_month() {
     assert_eq!(Vec::from_iter(months.iter().map(|cycle| view.pages_of(*cycle).len())), [1, 1, 1, 1, 5, 5]);
     assert!(names.iter().all(|name| node.payables(name, "2024-09") == ["30"]));
     assert_eq!(node.read_month(first).values().flatten().count(), 5);
+
+    // A reader of two customers reads their two pages, and an old month's index.
+    let (data, wanted) = (view.slot(slot()).unwrap(), [&account(&names[1]), &account(&names[3])]);
+    for (cycle, expected_reads) in [(first, 3), (months[5], 2)] {
+        let reads = Cell::new(0);
+        let contents = |id: &ContentId| {
+            reads.set(reads.get() + 1);
+            Some(node.shard.content(&id.hash).to_vec())
+        };
+        let pages = MonthPages::read_for(data, cycle, Some(&wanted), &contents);
+        let month = pages.by_customer();
+        let bills = wanted.map(|name| month.bills(view.root(name).unwrap()).unwrap().len());
+        assert_eq!((bills, reads.get()), ([1, 1], expected_reads));
+    }
 }
 
 #[test]

@@ -56,7 +56,8 @@ impl BillReader {
 
         let contents = |id: &_| scan.content(id);
         for of_cycle in wanted.chunk_by(|one, next| one.0 == next.0) {
-            let pages = MonthPages::read(data, of_cycle[0].0, &contents);
+            let customers = Vec::from_iter(of_cycle.iter().filter_map(|bill| Some(data.roots[bill.1?].name())));
+            let pages = MonthPages::read_for(data, of_cycle[0].0, Some(&customers), &contents);
             let month = pages.by_customer();
             for of_customer in of_cycle.chunk_by(|one, next| one.1 == next.1) {
                 let root = of_customer[0].1.map(|number| &data.roots[number]);

@@ -126,7 +126,7 @@ pub async fn part(context: &Arc<Context>, request: OpenInvoicesPartRequest) -> R
     .await
 }
 
-/// The ledger knows a bill only by its position, so each month's pages are read once for the issuer's numbers.
+/// The ledger knows a bill only by its position, so the issuer's numbers come from the listed customers' pages.
 fn invoice_numbers<'r>(scan: &SlotScan, rows: &'r BTreeMap<Position, Row>) -> BTreeMap<&'r Position, String> {
     let mut by_month: BTreeMap<(Slot, CycleId), BTreeSet<&Position>> = BTreeMap::new();
     for (position, (item, slot, _)) in rows {
@@ -135,7 +135,8 @@ fn invoice_numbers<'r>(scan: &SlotScan, rows: &'r BTreeMap<Position, Row>) -> BT
     let (mut numbers, contents) = (BTreeMap::new(), |id: &_| scan.content(id));
     for ((slot, cycle), positions) in by_month {
         let Some(data) = scan.view().slot(slot).filter(|data| !data.numbers.used.is_empty()) else { continue };
-        let pages = MonthPages::read(data, cycle, &contents);
+        let customers = Vec::from_iter(positions.iter().map(|(_, customer, ..)| customer));
+        let pages = MonthPages::read_for(data, cycle, Some(&customers), &contents);
         let month = pages.by_customer();
         numbers.extend(positions.into_iter().filter_map(|position @ (_, customer, payer, key)| {
             let bills = month.bills(scan.view().root(customer).ok()?)?;

@@ -155,7 +155,8 @@ fn in_bulk(
     let content = |id: &ContentId| context.bills.get(id).ok().flatten().map(Vec::from);
     for (cycle, bills) in bills {
         recent.bills += bills.len() as u64;
-        let pages = MonthPages::read(data, cycle, &content);
+        let customers = Vec::from_iter(bills.iter().map(|bill| &bill.0));
+        let pages = MonthPages::read_for(data, cycle, Some(&customers), &content);
         let (month, mut listings) = (pages.by_customer(), BTreeMap::new());
         for bill in bills {
             let mut body = || {

@@ -36,7 +36,8 @@ use reckoner_shard::machine::invoicing::archive::read_archive;
 use reckoner_shard::machine::invoicing::fold_source::{FoldContract, FoldCounter, FoldSource};
 use reckoner_shard::machine::state::CatalogueVersion;
 use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_shard::pricing::document::{Aggregation, CatalogueDocument};
+use reckoner_shard::usage::day_log::is_log_of;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
@@ -160,7 +161,8 @@ pub struct BundledCounter {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub attributes: BTreeMap<String, String>,
     pub meter: String,
-    /// Day or hour of the cycle, from 0, as the meter counts; absent for the whole of it.
+    /// Day or hour of the cycle, from 0, as the meter counts; absent for the whole of it. The late usage of a monthly
+    /// meter has its day, from 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<u16>,
     /// Decimal: the sum, whatever else the meter keeps.
@@ -360,6 +362,10 @@ impl Bundle {
         let counters = read_archive(&bytes, catalogue).map_err(failed)?;
         for counter in &counters {
             let meter = catalogue.meter(counter.meter);
+            let limits = (meter.aggregation == Aggregation::Maximum, meter.ceiling);
+            if counter.value.abs() <= meter.ceiling && !is_log_of(&counter.days, counter.borrowed().total(), limits) {
+                return Err(failed(format!("the days of a total for meter {} do not add up to it", meter.id)));
+            }
             if counter.value.abs() > meter.ceiling {
                 let most = print_scaled(meter.ceiling, meter.scale);
                 return Err(failed(format!(

@@ -107,6 +107,8 @@ pub struct Rules {
     pub caps_returns: bool,
     /// A reprint says that its bill is settled even if the issuer has no payment instructions.
     pub prints_settlement: bool,
+    /// The usage of every meter is priced by the terms of its own day.
+    pub splits_all_usage: bool,
 }
 
 impl Rules {
@@ -156,6 +158,7 @@ impl Rules {
             shares_settled_fees: machine >= 4,
             caps_returns: machine >= 4,
             prints_settlement: machine >= 4,
+            splits_all_usage: machine >= 4,
         }
     }
 
@@ -249,6 +252,8 @@ pub enum Feature {
     Holdings,
     /// All customers are records of one form, and close by `CutDue` and `Billed`.
     OneClose,
+    /// Every counter has its totals by day, and usage before a customer's start is rejected.
+    DayLogs,
 }
 
 impl Feature {
@@ -275,7 +280,8 @@ impl Feature {
             | SingleCheckout
             | TaxedZeroBills
             | Holdings
-            | OneClose => 4,
+            | OneClose
+            | DayLogs => 4,
         }
     }
 }

@@ -8,11 +8,14 @@ use super::fold::ExpandedTerms;
 use super::fold_memory::FoldMemory;
 use super::input::{Counter, FoldError, FoldInput};
 use super::rating::attribute::{netted, prorata};
+use super::rating::days::{EVERY_DAY, divide_by_days, without_corrections};
+use super::rating::measure::Measure;
 use super::rating::rating_input::{gather, sized_series, with_sizes};
 use super::rating::usage_stage::PricedSeries;
 use crate::base::id::{MeterId, SkuId};
 use crate::base::money::Money;
-use crate::base::time::{DAY, HOUR, Timestamp};
+use crate::base::time::{DAY, HOUR, Period, Timestamp};
+use crate::pricing::document_pool::PoolPeriod;
 use crate::pricing::rate::Ladder;
 use crate::usage::series::SeriesKey;
 
@@ -23,7 +26,7 @@ pub struct CostKey {
     pub meter: MeterId,
     /// `None` for usage without a price.
     pub sku: Option<SkuId>,
-    /// Local midnight. `None` if the meter has no daily totals, or the charge belongs to the cycle as a whole.
+    /// Local midnight. `None` if the charge belongs to the cycle as a whole, or an old cycle's meter has no days.
     pub day: Option<Timestamp>,
 }
 
@@ -47,11 +50,13 @@ pub fn daily_costs(input: &FoldInput<'_>, final_bills: Option<&[BillBody]>) -> R
     let (bills, _) = terms.fold(input, &mut FoldMemory::default())?;
 
     // Bills do not record which counters an item has. The first step of rating knows.
-    let sized = sized_series(input);
-    let recorded = with_sizes(input, &sized, Vec::new());
+    let corrected = without_corrections(input);
+    let sized = sized_series(input.catalogue, &corrected);
+    let mut recorded = with_sizes((input.catalogue, &corrected), &sized, Vec::new());
+    divide_by_days(input, (&terms.plans, EVERY_DAY), &mut recorded);
     let mut counters = recorded.clone();
     let contract = terms.expanded.as_ref().or(input.contract.filter(|contract| contract.is_in_force(input.cycle)));
-    let gathered = gather(input, (contract, &terms.plans), &mut counters, Vec::new())?;
+    let gathered = gather(input, (contract, &terms.plans, EVERY_DAY), &mut counters, Vec::new())?;
     let priced = gathered.with_idle(&[], input).used;
 
     let mut allocation = Allocation { input, counters: &counters, costs: DailyCosts::new() };
@@ -71,11 +76,11 @@ struct Allocation<'a> {
     costs: DailyCosts,
 }
 
-impl Allocation<'_> {
+impl<'a> Allocation<'a> {
     fn day_of(&self, counter: &Counter<'_>) -> Option<Timestamp> {
         let meter = self.input.catalogue.meter(counter.meter);
         let start = meter.bucket.start(&self.input.period(), counter.bucket);
-        meter.tells_days().then(|| Timestamp(start.0.div_euclid(DAY) * DAY))
+        meter.splits_by_day(self.input.rules).then(|| Timestamp(start.0.div_euclid(DAY) * DAY))
     }
 
     fn add_quantities(&mut self, recorded: &[Counter<'_>], priced: &[PricedSeries<'_>]) {
@@ -118,14 +123,15 @@ impl Allocation<'_> {
 
     /// Divides the usage lines by the counters' totals, and then the discounts by the resulting charges.
     fn add_item(&mut self, item: &Item, lines: &[&Line], part: Option<&PricedSeries<'_>>) {
-        let part = part.filter(|part| self.input.catalogue.meter(part.measured.meter).tells_days());
-        let counters = part.map_or(&[][..], |part| &self.counters[part.measured.counters.clone()]);
-        let usage = netted(&Vec::from_iter(counters.iter().map(|counter| counter.value)));
+        let part = part.filter(|part| self.input.catalogue.meter(part.measured.meter).splits_by_day(self.input.rules));
+        let counters = &part.map_or(Vec::new(), |part| self.usage_of(part));
+        let usage = Vec::from_iter(counters.iter().map(|counter| counter.value));
 
         // The last position stands for the cycle as a whole.
         let mut subtotals = vec![0; counters.len() + 1];
         for line in lines.iter().filter(|line| line.kind() == LineKind::Usage) {
-            match part.and_then(|part| self.weights(line, part, &usage)) {
+            let has_weight = |weights: &Vec<i128>| line.amount.is_zero() || weights.iter().any(|weight| *weight != 0);
+            match part.and_then(|part| self.weights(line, part, counters)).filter(has_weight) {
                 Some(weights) => {
                     let shares = prorata(line.amount.0, &weights);
                     subtotals.iter_mut().zip(shares).for_each(|(subtotal, share)| *subtotal += share);
@@ -136,7 +142,7 @@ impl Allocation<'_> {
         let discount = lines.iter().filter(|line| is_discount(line)).map(|line| line.amount.0).sum();
         let mut weights = Vec::from_iter(subtotals.iter().map(|subtotal| subtotal.abs()));
         if weights.iter().all(|weight| *weight == 0) {
-            weights = usage.iter().copied().chain([i128::from(counters.is_empty())]).collect();
+            weights = usage.iter().copied().chain([i128::from(usage.iter().all(|value| *value == 0))]).collect();
         }
 
         let days = Vec::from_iter(counters.iter().map(|counter| self.day_of(counter)).chain([None]));
@@ -145,9 +151,31 @@ impl Allocation<'_> {
         }
     }
 
+    /// The counters of a part, none below zero. If its quantities do not add up, each day has what it adds to them.
+    fn usage_of(&self, part: &PricedSeries<'_>) -> Vec<Counter<'a>> {
+        let (catalogue, cycle) = (self.input.catalogue, self.input.period());
+        let (meter, counters) = (catalogue.meter(part.measured.meter), &self.counters[part.measured.counters.clone()]);
+        let is_whole_cycle = catalogue.price(catalogue.sku(part.sku).price).period == PoolPeriod::Cycle;
+        if meter.aggregation.rules().is_additive || !is_whole_cycle {
+            let usage = netted(&Vec::from_iter(counters.iter().map(|counter| counter.value)));
+            return counters.iter().zip(usage).map(|(counter, value)| Counter { value, ..*counter }).collect();
+        }
+
+        let measure = Measure { catalogue, cycle, counters: self.counters };
+        let Some(series) = measure.whole(&part.measured).first() else { return Vec::new() };
+        let days = (part.time.from.0..part.time.until.0).step_by(DAY as usize).map(|from| {
+            let day = Period { from: Timestamp(from), until: Timestamp(from + DAY) };
+            let is_of_day = |counter: &&Counter<'_>| day.contains(meter.bucket.start(&cycle, counter.bucket));
+            let records = counters.iter().filter(is_of_day).map(|counter| counter.records).sum();
+            let bucket = Some(meter.bucket.number(&cycle, day.from));
+            Counter { bucket, value: measure.growth(&part.measured, &day), records, ..*series }
+        });
+        days.collect()
+    }
+
     /// The weight of each counter in a usage line. `None` if the line belongs to no day.
-    fn weights(&self, line: &Line, part: &PricedSeries<'_>, usage: &[i128]) -> Option<Vec<i128>> {
-        let counters = &self.counters[part.measured.counters.clone()];
+    fn weights(&self, line: &Line, part: &PricedSeries<'_>, counters: &[Counter<'_>]) -> Option<Vec<i128>> {
+        let usage = &Vec::from_iter(counters.iter().map(|counter| counter.value));
         let tier = match &line.source {
             Source::Price { tier, .. } => tier.index as usize - 1,
             Source::PricePart { part: PricePart::PerRecord, .. } => {

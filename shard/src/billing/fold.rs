@@ -21,6 +21,7 @@ use super::input::{FoldError, FoldInput};
 use super::plans::fees::{self, Fees};
 use super::plans::grants::Grant;
 use super::plans::plan_terms::{PlanTerms, expand};
+use super::rating::days::{change_days, divide_by_days, without_corrections};
 use super::rating::rating_input::{RatingInput, gather, sized_series, with_sizes};
 use super::rating::usage_stage::{ChargeContext, PricedSeries, UsageCharges, charge_in};
 use super::usage_lines::begin_drafts;
@@ -81,9 +82,11 @@ pub(super) fn fold_under<'a>(
 ) -> Result<(Vec<BillBody>, Vec<Quantity>), FoldError> {
     let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
     RATINGS.add();
-    let sized = sized_series(input);
-    let mut counters = with_sizes(input, &sized, memory.counters.take(input.counters.len()));
-    let gathered = gather(input, (contract, plans), &mut counters, memory.used.take(input.counters.len()))?;
+    let (recorded, changes) = (without_corrections(input), change_days(input, contract, plans));
+    let sized = sized_series(catalogue, &recorded);
+    let mut counters = with_sizes((catalogue, &recorded), &sized, memory.counters.take(recorded.len()));
+    divide_by_days(input, (plans, changes), &mut counters);
+    let gathered = gather(input, (contract, plans, changes), &mut counters, memory.used.take(recorded.len()))?;
     let subscriber = contract.filter(|contract| !contract.subscriptions.is_empty());
     let mut idle_series = gathered.homes(input);
     if let Some(contract) = subscriber {
@@ -92,7 +95,7 @@ pub(super) fn fold_under<'a>(
     if catalogue.yearly_prices().next().is_some() {
         idle_series.extend(year_pools(input).into_iter().chain(year_returns::idle_series(input)));
     }
-    let RatingInput { used, selectors, unpriced } = gathered.with_idle(&idle_series, input);
+    let RatingInput { used, unused_parts, selectors, unpriced } = gathered.with_idle(&idle_series, input);
     let spans = subscriber.map_or_else(BTreeMap::new, |contract| fees::spans(input, contract, &used));
     let context = ChargeContext {
         root: &hierarchy.root,
@@ -103,6 +106,7 @@ pub(super) fn fold_under<'a>(
         balances: &input.balances,
         interim: input.interim,
         spans: &spans,
+        unused_parts: &unused_parts,
         year: year_of_fold(input),
         ladders: YearLadders::new(input),
     };

@@ -330,8 +330,15 @@ fn what_has_no_price_is_listed_and_not_charged() {
 fn strangers_have_no_bill() {
     let case = Case::new(two_services()).usage(&["z ec2 box - 1"]);
     let (series, _, _) = &case.usage[0];
-    let counters =
-        vec![Counter { series, meter: MeterIndex(0), bucket: None, value: 1, records: 1, observations: &[] }];
+    let counters = vec![Counter {
+        series,
+        meter: MeterIndex(0),
+        bucket: None,
+        value: 1,
+        records: 1,
+        observations: &[],
+        days: &[],
+    }];
     let cycle = "2024-09".parse().unwrap();
     let (hierarchy, catalogue, balances) = (&case.hierarchy, &case.catalogue, case.balances.clone());
     let input = FoldInput {

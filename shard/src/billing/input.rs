@@ -14,6 +14,7 @@ use crate::contract::invoiced::SettledAmounts;
 use crate::contract::terms::Contract;
 use crate::pricing::catalogue::{Catalogue, MeterIndex};
 use crate::pricing::order::{Order, order_under};
+use crate::usage::day_log::{self, SideCell};
 use crate::usage::observation::Entry;
 use crate::usage::series::SeriesKey;
 
@@ -92,7 +93,7 @@ impl FoldInput<'_> {
 pub struct Counter<'a> {
     pub series: &'a SeriesKey,
     pub meter: MeterIndex,
-    /// Day or hour of the cycle, from 0; `None` for a month.
+    /// See [`crate::pricing::document::Bucket::number`]; `None` for a whole month.
     pub bucket: Option<u16>,
     /// At the meter's scale; its magnitude is at most the meter's ceiling.
     pub value: i128,
@@ -100,6 +101,20 @@ pub struct Counter<'a> {
     pub records: u64,
     /// What its meter keeps beside a sum, in order of what the entries are of.
     pub observations: &'a [Entry],
+    /// The day log of a whole month. It is empty if the usage was counted without days.
+    pub days: &'a [u8],
+}
+
+impl<'a> Counter<'a> {
+    pub fn total(&self) -> SideCell {
+        SideCell { value: self.value, records: self.records }
+    }
+
+    /// The totals of its days if it has a day log, or else its own, each with its bucket.
+    pub fn by_day(&self) -> impl Iterator<Item = (Option<u16>, SideCell)> + use<'a> {
+        let days = day_log::entries(self.days).map(|(day, total)| (Some(day), total));
+        self.days.is_empty().then_some((self.bucket, self.total())).into_iter().chain(days)
+    }
 }
 
 /// Why there is no bill. The limits at push and apply keep overflow out of every fold.

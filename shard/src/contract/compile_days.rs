@@ -51,36 +51,7 @@ impl Compiler<'_> {
                 ),
                 help,
             );
-        } else if self.entries.grants.duration(id).is_none() {
-            // A call chooses a day only if the meters keep days. A later meter must not make the contract invalid.
-            [from, to].into_iter().flatten().for_each(|day| self.check_meters(clause, day, &path));
         }
         vec![span]
-    }
-
-    /// Usage can be divided on a day within a cycle only where its meter keeps days.
-    fn check_meters(&mut self, clause: &Clause, day: Timestamp, path: &DocumentPath) {
-        let Some((catalogue, hierarchy)) = self.catalogue.zip(self.hierarchy) else { return };
-        if hierarchy.calendar.start(hierarchy.calendar.cycle_of(day)) == day {
-            return;
-        }
-        let coarse = clause.scope.reach(catalogue, self.work).find(|(meter, sku)| {
-            let is_left_out = || clause.exclude.iter().any(|scope| scope.can_match(meter, sku, self.work));
-            !meter.tells_days() && catalogue.sku_by_id(sku.id.as_str()).is_some() && !is_left_out()
-        });
-        if let Some((meter, _)) = coarse {
-            let (id, day) = (&clause.id, day.date());
-            let message = format!(
-                "clause {id} starts or ends mid-cycle on {day}, but meter {} cannot split usage by day",
-                meter.id
-            );
-            self.problems.error(
-                path,
-                message,
-                "start and end the clause on whole cycles, such as 2026-09, or remove this meter's usage from \
-                 `scope`; only a meter with daily totals, such as `aggregation: sum` with `bucket: day`, supports a \
-                 mid-cycle date",
-            );
-        }
     }
 }

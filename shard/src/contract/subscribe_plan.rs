@@ -3,13 +3,11 @@
 use super::compile::Compiler;
 use super::document::{ChangeDocument, Settle, SubscriptionDocument, SubscriptionStatus};
 use super::subscription::{Change, PlanSubscription, Subscription};
-use super::timeline::{Phase, timeline};
-use crate::base::calendar::Calendar;
+use super::timeline::timeline;
 use crate::base::money::Quantity;
 use crate::base::problem::DocumentPath;
 use crate::base::time::{DAY, Timestamp};
 use crate::pricing::active::Span;
-use crate::pricing::catalogue::Catalogue;
 use crate::pricing::compile_ladder::number;
 use crate::pricing::limits::FEE_QUANTITY_MAX;
 
@@ -251,7 +249,7 @@ impl Compiler<'_> {
                 self.problems.error(&path.key("from"), message, "start the subscription again");
             }
             let Ok(at @ 1..) = phases.binary_search_by_key(&change.from, |phase| phase.span.from) else { continue };
-            let (before, after) = (&phases[at - 1], &phases[at]);
+            let after = &phases[at];
             let needs = match change.settle {
                 Some(Settle::Full) => "`settle: full` requires a plan with `anchor: start`",
                 Some(Settle::Difference) => {
@@ -267,39 +265,6 @@ impl Compiler<'_> {
                 );
                 self.problems.error(&path.key("settle"), message, "set `settle` to `time` or `next`");
             }
-            self.warn_of_months(id, (before, after), (catalogue, &calendar), &path);
-        }
-    }
-
-    /// A switch within a cycle cannot divide what a meter counts by months.
-    fn warn_of_months(
-        &mut self,
-        id: &str,
-        (before, after): (&Phase<'_>, &Phase<'_>),
-        (catalogue, calendar): (&Catalogue, &Calendar),
-        path: &DocumentPath,
-    ) {
-        let day = after.span.from;
-        let is_whole = after.settle == Settle::Difference || calendar.start(calendar.cycle_of(day)) == day;
-        if is_whole || before.plan.name == after.plan.name || self.work.trusts() {
-            return;
-        }
-        let priced = before.plan.skus.keys().chain(after.plan.skus.keys());
-        let mut meters = priced.filter_map(|sku| catalogue.series_of(*sku, self.entries.root));
-        if let Some(meter) = meters.find_map(|(meter, _)| Some(catalogue.meter(meter)).filter(|own| !own.tells_days()))
-        {
-            let message = format!(
-                "subscription {id} switches plans mid-cycle on {}, but meter {} cannot split usage by day; all of that \
-                 cycle's usage is charged at the prices of the last plan in the cycle",
-                day.date(),
-                meter.id
-            );
-            self.problems.warning(
-                path,
-                message,
-                "to charge each day's usage at the prices of that day's plan, use a meter with `aggregation: sum` and \
-                 `bucket: day`",
-            );
         }
     }
 }

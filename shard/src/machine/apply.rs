@@ -280,7 +280,7 @@ impl State {
             self.check_stored_addresses();
         }
         self.slots.take_borrowed(LiveSlot::finish_edits);
-        self.slots.iter_mut().flatten().for_each(|live| live.upgrade_customers(version));
+        self.slots.iter_mut().flatten().for_each(|live| live.upgrade(version, self.stamp));
         self.recount_ids();
         self.resume_halted();
         Done::Changed

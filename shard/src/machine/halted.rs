@@ -117,7 +117,7 @@ impl State {
         let index = self.index;
         let Ok((live, number)) = self.root_mut(root) else { return false };
         live.row_mut(number).halted = Some(index);
-        live.opens[number as usize] = live.data.roots[number].open_ordinal();
+        live.opens[number as usize] = live.data.roots[number].open_since();
         self.promoted = None;
         true
     }
@@ -133,7 +133,7 @@ impl State {
             }
             for number in halted {
                 live.row_mut(number).halted = None;
-                live.opens[number as usize] = live.data.roots[number].open_ordinal();
+                live.opens[number as usize] = live.data.roots[number].open_since();
             }
         }
     }

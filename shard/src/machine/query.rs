@@ -24,7 +24,8 @@ use crate::base::wide::power_of_ten;
 use crate::billing::invoicing::cycle::{Cycles, Status};
 use crate::placement::slot_of;
 use crate::pricing::catalogue::{Catalogue, MeterIndex};
-use crate::pricing::document::Aggregation;
+use crate::pricing::document::{Aggregation, Bucket};
+use crate::pricing::document_record::EachRecord;
 use crate::usage::counter::{Counters, SideCell, SideKey, lane_of};
 use crate::usage::deduplication::Producer;
 use crate::usage::id_runs::{ID_RUN_SLOT, IdRuns};
@@ -71,6 +72,26 @@ pub struct UsageLine {
     /// Accepted after the cycle's cut; not in `value`.
     pub late_value: i128,
     pub late_records: u64,
+}
+
+/// How finely a list divides usage by time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resolution {
+    /// By the buckets of each meter.
+    Buckets,
+    /// The same, with a month divided by its day numbers.
+    Days,
+}
+
+impl Resolution {
+    /// The bucket under which a counter of a meter is listed.
+    pub fn listed(self, (kind, rules): (Bucket, Option<&EachRecord>), bucket: Option<u16>) -> Option<u16> {
+        if (self, kind) == (Resolution::Buckets, Bucket::Month) {
+            EachRecord::without_time(rules, bucket)
+        } else {
+            bucket
+        }
+    }
 }
 
 impl State {
@@ -150,15 +171,17 @@ impl SlotData {
     /// What a series keeps beside a sum of a cycle that is in memory. A level that is carried on has the entries of the
     /// cycles before, which make the level that it begins with.
     fn observations(&self, number: u32, ordinal: u32) -> Vec<Entry> {
-        let meter = self.meter_of(number);
-        let Some(join) = meter.join() else { return Vec::new() };
-        entries_of(self.observations_of(number, ordinal, join), join)
+        entries_of(self.observations_of(number, ordinal), self.meter_of(number).join().unwrap_or(Join::Add))
     }
 
-    /// The same with all that joins need.
-    pub(super) fn observations_of(&self, number: u32, ordinal: u32, join: Join) -> BTreeMap<i128, Observation> {
-        let first = if self.meter_of(number).is_carried() { 0 } else { ordinal };
-        joined(self.counters.observations.of(number, first, ordinal), join)
+    /// The same with all that joins need. A meter that keeps nothing else still counts its corrections there.
+    pub(super) fn observations_of(&self, number: u32, ordinal: u32) -> BTreeMap<i128, Observation> {
+        if self.counters.observations.is_empty() {
+            return BTreeMap::new();
+        }
+        let meter = self.meter_of(number);
+        let first = if meter.is_carried() { 0 } else { ordinal };
+        joined(self.counters.observations.of(number, first, ordinal), meter.join().unwrap_or(Join::Add))
     }
 
     /// Adds the counters of some series in a cycle that is in memory, as a fold under that catalogue takes them.
@@ -169,12 +192,12 @@ impl SlotData {
         counters: &mut Vec<FoldCounter>,
     ) {
         // Series of one meter often follow each other.
-        let mut latest: Option<(u16, MeterIndex, bool)> = None;
+        let mut latest: Option<(u16, MeterIndex)> = None;
+        let keeps = !self.counters.observations.is_empty();
         for number in series {
             let row = &self.series.rows[number as usize];
             let metric = &self.series.metrics[row.metric as usize];
             let known = latest.filter(|(own, ..)| *own == metric.meter);
-            let keeps = known.map_or_else(|| self.meters[usize::from(metric.meter)].join().is_some(), |own| own.2);
 
             // A meter that keeps observations has one counter a cycle, which may be of nothing.
             let mut observations = if keeps { self.observations(number, cycle.ordinal()) } else { Vec::new() };
@@ -184,23 +207,17 @@ impl SlotData {
             let listed = || catalogue.meter_by_id(self.meters[usize::from(metric.meter)].id.as_str());
             let meter = known.map_or_else(listed, |own| Some(own.1));
             let meter = meter.expect("usage is counted only in cycles whose catalogue version has its meter");
-            latest = Some((metric.meter, meter, keeps));
+            latest = Some((metric.meter, meter));
             let account = &self.series.members[row.member as usize].account;
             let mut next = Some(first);
             while let Some((bucket, SideCell { value, records })) = next {
                 let series = SeriesKey { account: account.clone(), dimensions: metric.dimensions.clone() };
-                let observations = std::mem::take(&mut observations);
-                counters.push(FoldCounter { series, meter, bucket, value, records, observations });
+                let (observations, days) =
+                    (std::mem::take(&mut observations), self.day_log(number, cycle.ordinal(), bucket));
+                counters.push(FoldCounter { series, meter, bucket, value, records, observations, days });
                 next = cells.next();
             }
         }
-    }
-
-    /// What a series counted in a cycle that is in memory, by bucket.
-    pub(super) fn cells(&self, number: u32, ordinal: u32) -> impl Iterator<Item = (Option<u16>, SideCell)> {
-        let (value, records) = self.counters.lanes[lane_of(ordinal)].read(number);
-        let buckets = self.counters.buckets.of(number, ordinal).map(|(key, cell)| (key.bucket, cell));
-        (records > 0).then_some((None, SideCell { value, records })).into_iter().chain(buckets)
     }
 }
 
@@ -340,8 +357,18 @@ impl View {
     /// What a hierarchy counted in a cycle, sorted by account, dimensions and bucket. Counters of a closed cycle are
     /// in its archive; what came late is here until the cycle is stored.
     pub fn usage(&self, root: &AccountId, cycle: CycleId) -> Result<Vec<UsageLine>, Refusal> {
+        self.usage_at(root, cycle, Resolution::Buckets)
+    }
+
+    /// The same at a resolution.
+    pub fn usage_at(
+        &self,
+        root: &AccountId,
+        cycle: CycleId,
+        resolution: Resolution,
+    ) -> Result<Vec<UsageLine>, Refusal> {
         let mut lines = Vec::new();
-        self.visit_usage(root, cycle, None, &mut |slot, series, bucket, (on_time, late)| {
+        self.visit_usage(root, (cycle, resolution), None, &mut |slot, series, bucket, (on_time, late)| {
             let meter = slot.meter_of(series);
             lines.push(UsageLine {
                 series: slot.series.key_of(series),
@@ -360,7 +387,7 @@ impl View {
     /// The sum of those lines of one meter that came in time. No line is made for it.
     pub fn meter_total(&self, root: &AccountId, cycle: CycleId, meter: &MeterId) -> Result<Quantity, Refusal> {
         let mut total = 0_i128;
-        self.visit_usage(root, cycle, Some(meter), &mut |slot, series, _, (on_time, _)| {
+        self.visit_usage(root, (cycle, Resolution::Buckets), Some(meter), &mut |slot, series, _, (on_time, _)| {
             let unit = power_of_ten(SCALE.saturating_sub(slot.meter_of(series).scale));
             total = total.saturating_add(on_time.value.saturating_mul(unit));
         })?;
@@ -370,7 +397,7 @@ impl View {
     /// The records of all those lines that came in time.
     pub fn record_count(&self, root: &AccountId, cycle: CycleId) -> Result<u64, Refusal> {
         let mut count = 0_u64;
-        self.visit_usage(root, cycle, None, &mut |_, _, _, (on_time, _)| {
+        self.visit_usage(root, (cycle, Resolution::Buckets), None, &mut |_, _, _, (on_time, _)| {
             count = count.saturating_add(on_time.records)
         })?;
         Ok(count)
@@ -379,7 +406,7 @@ impl View {
     fn visit_usage(
         &self,
         root: &AccountId,
-        cycle: CycleId,
+        (cycle, resolution): (CycleId, Resolution),
         only: Option<&MeterId>,
         visit: &mut impl FnMut(&SlotData, u32, Option<u16>, (SideCell, SideCell)),
     ) -> Result<(), Refusal> {
@@ -396,7 +423,8 @@ impl View {
             // Nearly every series is one sum, and a limit adds these up several times a second.
             let Counters { lanes, buckets, late, .. } = &slot.counters;
             let is_one_sum = buckets.of(series, ordinal).chain(late.of(series, ordinal)).next().is_none();
-            if is_one_sum && meter.join().is_none() {
+            let (kind, is_peak) = (meter.bucket_in(ordinal), meter.aggregation == Aggregation::Maximum);
+            if is_one_sum && meter.join().is_none() && (kind, resolution) == (Bucket::Month, Resolution::Buckets) {
                 let (value, records) = lanes[lane_of(ordinal)].read(series);
                 if in_memory && records > 0 {
                     visit(slot, series, None, (SideCell { value, records }, SideCell::default()));
@@ -405,11 +433,14 @@ impl View {
             }
 
             let mut buckets: BTreeMap<Option<u16>, (SideCell, SideCell)> = BTreeMap::new();
-            for (bucket, cell) in slot.cells(series, ordinal).filter(|_| in_memory) {
-                buckets.entry(bucket).or_default().0 = cell;
+            let listed = |bucket| resolution.listed((kind, meter.each_record.as_deref()), bucket);
+            for (bucket, cell) in slot.cells_by_day(series, ordinal).into_iter().filter(|_| in_memory) {
+                let (on_time, _) = buckets.entry(listed(bucket)).or_default();
+                *on_time = on_time.join(cell, is_peak);
             }
             for (SideKey { bucket, .. }, cell) in slot.counters.late.of(series, ordinal) {
-                buckets.entry(bucket).or_default().1 = cell;
+                let (_, late) = buckets.entry(listed(bucket)).or_default();
+                *late = late.join(cell, is_peak);
             }
             let mut observations = if in_memory { slot.observations(series, ordinal) } else { Vec::new() };
             if meter.is_carried() {

@@ -20,7 +20,7 @@ use super::moves::migration_table::SlotMigrations;
 use super::moves::transfer_table::Transfers;
 use super::numbering::register::NumberRegister;
 use super::pages::page_entry::PageEntry;
-use super::record::customer::Customer;
+use super::record::customer::{Customer, OpenSince};
 pub use super::record::root_row::{RootRow, governing, newest};
 use super::record::roots::Roots;
 use super::records::Outbox;
@@ -113,6 +113,8 @@ pub struct SlotData {
     pub(super) last_totals: LastTotals,
     /// The ordinal of the first cycle in which `unique` meters compare ids as written; 0 if they always have.
     pub(super) exact_ids_since: u32,
+    /// `None` if all its usage has days.
+    pub(super) undated_usage: Option<UndatedUsage>,
     /// How many rows it has given to the usage archive, which is the position of its next row.
     pub(super) archive_rows: u64,
     /// `None` until usage is authorized.
@@ -162,6 +164,7 @@ impl SlotData {
             deduplication: Deduplication::default(),
             last_totals: LastTotals::default(),
             exact_ids_since: 0,
+            undated_usage: None,
             archive_rows: 0,
             holds: None,
             homes: SortedMap::default(),
@@ -243,6 +246,7 @@ impl SlotData {
             deduplication,
             last_totals: self.last_totals.clone(),
             exact_ids_since: self.exact_ids_since,
+            undated_usage: self.undated_usage,
             archive_rows: self.archive_rows,
             holds: self.holds.clone(),
             homes: self.homes.clone(),
@@ -289,14 +293,23 @@ pub fn unknown_root(root: &AccountId) -> Refusal {
     Refusal::new(Reason::UnknownCustomer, detail)
 }
 
+/// The usage that a slot counted before machine version 4.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct UndatedUsage {
+    /// The time of the upgrade.
+    pub until: Timestamp,
+    /// The slot's number of customers at that time.
+    pub customers: u32,
+}
+
 /// A slot with its look-ups.
 #[derive(Debug)]
 pub(super) struct LiveSlot {
     pub data: SlotData,
     pub series_index: SeriesIndex,
     pub deduplication_index: DeduplicationIndex,
-    /// Ordinal of the oldest cycle that is not cut, by root number: what every record is compared with.
-    pub opens: Vec<u32>,
+    /// By root number: what every record is compared with.
+    pub opens: Vec<OpenSince>,
     /// When something may be due for its hierarchies.
     pub due: Timetable,
     /// How often it was written to since this replica has it.
@@ -312,7 +325,7 @@ impl LiveSlot {
 
     pub fn with_index(series_index: SeriesIndex, data: SlotData) -> LiveSlot {
         let deduplication_index = DeduplicationIndex::build(&data.deduplication);
-        let opens = (0..data.roots.len() as u32).map(|number| data.roots[number].open_ordinal()).collect();
+        let opens = (0..data.roots.len() as u32).map(|number| data.roots[number].open_since()).collect();
         let due = Timetable::new(&data.roots);
         LiveSlot { data, series_index, deduplication_index, opens, due, writes: 0, frozen: None }
     }
@@ -332,7 +345,7 @@ impl LiveSlot {
 
     /// Adds a new customer, and returns its number.
     pub fn push_customer(&mut self, customer: Customer) -> u32 {
-        self.opens.push(customer.open_ordinal());
+        self.opens.push(customer.open_since());
         let number = self.data.roots.push(customer);
         self.due.update(&self.data.roots, number);
         number
@@ -344,7 +357,7 @@ impl LiveSlot {
             self.frozen = None;
         }
         while let Some(number) = self.data.roots.finish_next_edit() {
-            self.opens[number as usize] = self.data.roots[number].open_ordinal();
+            self.opens[number as usize] = self.data.roots[number].open_since();
             self.due.update(&self.data.roots, number);
         }
     }

@@ -29,6 +29,7 @@ use crate::base::money::{Money, Quantity, Rate, SCALE};
 use crate::base::numbering::NumberingDocument;
 use crate::base::party::IssuerDocument;
 use crate::base::payment_terms::PaymentTerms;
+use crate::base::rules::Rules;
 use crate::base::time::{CycleId, HOUR, Period, Timestamp};
 use crate::base::wide::Rounding;
 
@@ -87,6 +88,10 @@ pub struct Meter {
     pub chooses_tiers: bool,
     /// Whether a SKU of it holds only at some hours of the week.
     pub names_hours: bool,
+    /// The days on which one of its prices changes, in order.
+    pub price_days: Vec<Timestamp>,
+    /// Whether a price or a free pool needs the usage of each day.
+    pub is_rated_by_day: bool,
     /// The SKUs that can match a series of this meter, by file order.
     pub(super) skus: Vec<SkuIndex>,
     /// Those of one literal region, so that a price list with a SKU a region is not searched from end to end.
@@ -107,7 +112,12 @@ impl Meter {
     }
 
     /// Whether its usage can be divided at the beginning of a day.
-    pub fn tells_days(&self) -> bool {
+    pub fn splits_by_day(&self, rules: Rules) -> bool {
+        rules.splits_all_usage || self.has_daily_sums()
+    }
+
+    /// Whether even machine version 3 divides its usage by day.
+    pub fn has_daily_sums(&self) -> bool {
         self.bucket != Bucket::Month && self.aggregation.rules().is_additive
     }
 

@@ -206,7 +206,7 @@ impl Compiler<'_> {
         self.sequences(&meters, &skus, &catalogue);
         self.periods(&meters, &skus, &catalogue.prices);
         self.looked_at(&meters, &skus, &catalogue.prices);
-        self.changing(&meters, &skus, &catalogue.prices);
+        self.days(&mut meters, &skus, &catalogue);
         self.spread(&meters, &skus, &catalogue.prices);
         self.prorated(&meters, &skus, &catalogue.prices);
         self.reached_by(&mut catalogue.prices, &mut meters, &catalogue.meter_ids);

@@ -155,6 +155,8 @@ impl Compiler<'_> {
             ceiling: 0,
             chooses_tiers: false,
             names_hours: false,
+            price_days: Vec::new(),
+            is_rated_by_day: false,
             skus: vec![own.sku],
             skus_by_region: Lookup::default(),
             skus_of_any_region: Vec::new(),

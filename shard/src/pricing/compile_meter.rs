@@ -97,6 +97,8 @@ impl Compiler<'_> {
                     ceiling: if meter.aggregation == Aggregation::TimeWeighted { LEVEL_MAX } else { COUNTER_MAX },
                     chooses_tiers: false,
                     names_hours: false,
+                    price_days: Vec::new(),
+                    is_rated_by_day: false,
                     skus: Vec::new(),
                     skus_by_region: Lookup::default(),
                     skus_of_any_region: Vec::new(),

@@ -33,7 +33,6 @@ impl Compiler<'_> {
         let help = r#"list the ids of SKUs, or use ["*"] for all usage"#;
         let free = &self.matching_skus(&document.free_skus, (&owner, help), &path.key("free_skus"), lists)? - &limited;
         let covered = &free | &limited;
-        self.check_trial_meters(&owner, &covered, path, lists);
 
         // The plan's allowances for the covered SKUs start with the first paid day.
         let mut trial = Plan { hash: *blake3::hash(&plan.hash).as_bytes(), ..plan.clone() };
@@ -86,24 +85,5 @@ impl Compiler<'_> {
             all.extend(self.allowance(&plan.name, &once, &plan.skus, &path, lists));
         }
         all
-    }
-
-    /// A trial ends on any day, so its meters need daily totals. A meter that cannot have them gets a warning.
-    fn check_trial_meters(&mut self, owner: &str, skus: &BTreeSet<SkuIndex>, path: &DocumentPath, lists: &Lists<'_>) {
-        for meter in lists.meters.iter().take_while(|meter| self.work.steps(1 + meter.skus.len())) {
-            if meter.tells_days() || !meter.skus.iter().any(|sku| skus.contains(sku)) {
-                continue;
-            }
-            let message = format!("{owner} covers meter {}, which cannot split usage by day", meter.id);
-            if meter.aggregation.rules().is_additive && !meter.keeps_records && !meter.is_signed {
-                let help =
-                    "set `bucket: day` on the meter; if it is in use, do that from a cycle that has no usage yet";
-                self.problems.error(path, message, help);
-            } else {
-                let help = "in the cycle in which the trial ends, all of this meter's usage has the paid plan's prices, \
-                            and can use the trial's allowances";
-                self.problems.warning(path, message, help);
-            }
-        }
     }
 }

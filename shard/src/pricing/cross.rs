@@ -68,11 +68,10 @@ impl Compiler<'_> {
         }
     }
 
-    /// Attribution by SEQUENCE orders lots by time, so the meters must keep it.
+    /// Attribution by sequence orders usage by time, so it needs quantities that add up.
     pub(super) fn sequences(&mut self, meters: &[Meter], skus: &[Sku], catalogue: &Catalogue) {
         let mut told = BTreeSet::new();
-        let has_lots = |meter: &&Meter| meter.bucket != Bucket::Month && meter.aggregation.rules().is_additive;
-        for meter in meters.iter().filter(|meter| !has_lots(meter)) {
+        for meter in meters.iter().filter(|meter| !meter.aggregation.rules().is_additive) {
             for index in &meter.skus {
                 let sku = &skus[index.0 as usize];
                 let price = &catalogue.prices[sku.price.0 as usize];
@@ -81,12 +80,11 @@ impl Compiler<'_> {
                     self.problems.error(
                         &path,
                         format!(
-                            "price {} fills its tiers in time order (`attribution: sequence`), but meter {} does not \
-                             store daily or hourly totals",
+                            "price {} fills its tiers in time order (`attribution: sequence`), but the usage of meter \
+                             {} is not a sum over time",
                             price.id, meter.id
                         ),
-                        "set `attribution: prorata` on the price, or use a `sum` or `count` meter with `bucket: day` \
-                         or `bucket: hour`",
+                        "set `attribution: prorata` on the price, or use a `sum` or `count` meter",
                     );
                 }
                 for pool in sku.pools.iter().take_while(|_| self.work.step()) {
@@ -96,12 +94,11 @@ impl Compiler<'_> {
                         self.problems.error(
                             &path,
                             format!(
-                                "free pool {} grants its units in time order (`share: sequence`), but meter {} does \
-                                 not store daily or hourly totals",
+                                "free pool {} grants its units in time order (`share: sequence`), but the usage of \
+                                 meter {} is not a sum over time",
                                 free.id, meter.id
                             ),
-                            "set `share: prorata` on the free pool, or use a `sum` or `count` meter with `bucket: \
-                             day` or `bucket: hour`",
+                            "set `share: prorata` on the free pool, or use a `sum` or `count` meter",
                         );
                     }
                 }
@@ -149,7 +146,7 @@ impl Compiler<'_> {
                 // The meter's buckets must fit into the period, and its aggregation must give a value for it.
                 let (fits, period) = match price.period {
                     PoolPeriod::Cycle => continue,
-                    PoolPeriod::Day => (meter.bucket != Bucket::Month, "day"),
+                    PoolPeriod::Day => (meter.bucket != Bucket::Month || meter.aggregation.rules().is_additive, "day"),
                     PoolPeriod::Hour => (meter.bucket == Bucket::Hour, "hour"),
                     PoolPeriod::ContractYear => (true, "contract year"),
                 };
@@ -253,24 +250,28 @@ impl Compiler<'_> {
         }
     }
 
-    /// A change within a cycle needs meters that tell days apart.
-    pub(super) fn changing(&mut self, meters: &[Meter], skus: &[Sku], prices: &[Price]) {
+    /// Tells each meter on which days its prices need its usage divided.
+    pub(super) fn days(&mut self, meters: &mut [Meter], skus: &[Sku], catalogue: &Catalogue) {
         let mut told = BTreeSet::new();
         for meter in meters {
-            for index in meter.skus.iter().filter(|_| !meter.tells_days()) {
-                let number = skus[index.0 as usize].price.0 as usize;
-                if !prices[number].changes.is_empty() && told.insert((number, meter.id.clone())) {
+            let of_meter = || meter.skus.iter().map(|index| &skus[index.0 as usize]);
+            let mut pools = of_meter().flat_map(|sku| &sku.pools).take_while(|_| self.work.step());
+            meter.is_rated_by_day = pools.any(|pool| catalogue.pool(*pool).share == Attribution::Sequence);
+
+            let mut days = BTreeSet::new();
+            for number in BTreeSet::from_iter(of_meter().map(|sku| sku.price.0 as usize)) {
+                let price = &catalogue.prices[number];
+                meter.is_rated_by_day |= price.attribution == Attribution::Sequence || price.period == PoolPeriod::Day;
+                days.extend(price.changes.iter().map(|(day, _)| *day));
+                if price.prorates && !price.changes.is_empty() && told.insert(number) {
                     self.problems.error(
                         &self.price_path(number).key("changes"),
-                        format!(
-                            "price {} changes on a specific day, but meter {} cannot split usage by day",
-                            prices[number].id, meter.id
-                        ),
-                        "use a `sum` or `count` meter with `bucket: day` or `bucket: hour`, or change the price in a \
-                         new catalogue version",
+                        format!("price {} cannot combine `changes` with `prorate: ladder`", price.id),
+                        "remove `prorate`, or change the price in a new catalogue version",
                     );
                 }
             }
+            meter.price_days = Vec::from_iter(days);
         }
     }
 

@@ -1,8 +1,10 @@
 //! Compares the prices of two catalogue versions over time. All times are a customer's local times.
 
+use std::collections::BTreeSet;
+
 use super::catalogue::{Catalogue, Convert, Price, SeriesPattern, Sku};
 use super::rate::Ladder;
-use crate::base::time::{Period, Timestamp};
+use crate::base::time::{DAY, Period, Timestamp};
 
 impl Catalogue {
     /// Whether both versions charge the same for a SKU at a time, or both lack the SKU.
@@ -23,6 +25,20 @@ impl Catalogue {
     pub fn change_dates(&self, sku: &str) -> impl Iterator<Item = Timestamp> {
         let price = self.sku_by_id(sku).map(|index| self.price(self.sku(index).price));
         price.into_iter().flat_map(|price| price.changes.iter().map(|(from, _)| *from))
+    }
+
+    /// The days at which its prices divide usage that machine version 3 counts without days. A trial can end on any
+    /// later day, which [`Timestamp::END`] stands for.
+    #[doc(hidden)]
+    pub fn days_beyond_version_3(&self) -> BTreeSet<Timestamp> {
+        let (mut days, has_trial) = (BTreeSet::new(), self.plans().any(|plan| plan.trial.is_some()));
+        for meter in self.meters().iter().filter(|meter| !meter.has_daily_sums()) {
+            let is_sum = meter.aggregation.rules().is_additive;
+            days.extend(&meter.price_days);
+            days.extend((is_sum && meter.is_rated_by_day).then(|| Timestamp(self.effective.start().0 + DAY)));
+            days.extend((is_sum && has_trial).then_some(Timestamp::END));
+        }
+        days
     }
 
     /// The day from which this version bills differently than `base`, if that is after the start of its first cycle.

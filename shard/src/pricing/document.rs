@@ -20,6 +20,7 @@ use crate::base::party::{IssuerDocument, ServiceDocument};
 use crate::base::payment_terms::PaymentTerms;
 use crate::base::time::{CycleId, DAY, HOUR, Period, Timestamp};
 use crate::base::wide::Rounding;
+use crate::usage::day_log;
 
 /// The document type. Always `Catalogue`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -394,9 +395,23 @@ impl Bucket {
         }
     }
 
+    /// The number of the bucket that contains a local time. Buckets count from 0, but a month is divided by the
+    /// [day numbers](crate::usage::day_log::DAY_BITS) of its log.
+    pub fn number(self, cycle: &Period, local: Timestamp) -> u16 {
+        self.length()
+            .map_or_else(|| day_log::day_number(cycle, local), |length| ((local.0 - cycle.from.0) / length) as u16)
+    }
+
+    /// The local times that the bucket of a number covers.
+    pub fn times(self, cycle: &Period, number: Option<u16>) -> Period {
+        let Some(length) = self.length() else { return day_log::times_of(cycle, number.unwrap_or(0)) };
+        let from = cycle.from.0 + i64::from(number.unwrap_or(0)) * length;
+        Period { from: Timestamp(from), until: Timestamp(from + length) }
+    }
+
     /// The local time at which the bucket of a number begins.
     pub fn start(self, cycle: &Period, number: Option<u16>) -> Timestamp {
-        Timestamp(cycle.from.0 + i64::from(number.unwrap_or(0)) * self.length().unwrap_or(0))
+        self.times(cycle, number).from
     }
 }
 

@@ -75,6 +75,16 @@ impl EachRecord {
         (bucket >> TIME_BITS << TIME_BITS) | time
     }
 
+    /// The day or hour of a bucket, without the size of a meter with these `rules`.
+    pub fn time_of(rules: Option<&EachRecord>, bucket: Option<u16>) -> Option<u16> {
+        rules.and_then(|rules| rules.size_of(bucket)).map(|(_, time)| time).or(bucket)
+    }
+
+    /// The bucket of the whole month that has the same size.
+    pub fn without_time(rules: Option<&EachRecord>, bucket: Option<u16>) -> Option<u16> {
+        rules.and_then(|rules| rules.size_of(bucket)).and(bucket).map(|bucket| EachRecord::with_time(bucket, 0))
+    }
+
     /// The size and the day or hour of a bucket; `None` where the meter has no sizes.
     pub fn size_of(&self, bucket: Option<u16>) -> Option<(&Arc<str>, u16)> {
         let (size, _) = self.sizes.get(usize::from(bucket? >> TIME_BITS))?;

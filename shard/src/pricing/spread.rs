@@ -91,6 +91,21 @@ pub(crate) fn parts_by_bucket(
     Ok(parts)
 }
 
+/// Divides a part that lasts until `end` over its local days. Each day ends at its rounded share of the whole.
+pub fn by_days(part: Part, end: Timestamp, calendar: &Calendar) -> Vec<Part> {
+    let (mut days, mut at, mut before) = (Vec::new(), part.at, 0);
+    while at < end {
+        let next =
+            Some(calendar.instant(end_of(calendar.local(at), DAY))).filter(|next| (at.0 + 1..end.0).contains(&next.0));
+        let next = next.unwrap_or(end);
+        let (passed, length) = (i128::from(next.0 - part.at.0), i128::from(end.0 - part.at.0));
+        let so_far = multiply_divide(part.quantity, passed, length, Rounding::Down).unwrap_or(part.quantity);
+        days.extend((so_far != before).then_some(Part { at, quantity: so_far - before }));
+        (at, before) = (next, so_far);
+    }
+    if days.is_empty() { vec![part] } else { days }
+}
+
 fn end_of(at: Timestamp, length: i64) -> Timestamp {
     Timestamp((at.0.div_euclid(length) + 1) * length)
 }

@@ -1,11 +1,11 @@
-//! The columns of counters: exact sums by series number. Month cells lie dense in lanes, one lane a cycle; hour and day
-//! cells, and late deltas, lie in ordered side tables. What a number stands for lives in [`super::series`]; prices are
-//! not known here.
+//! The counters of a slot: exact sums by series number. Monthly and daily totals lie dense in one [`Lane`] for each
+//! cycle. Finer buckets, size classes and late usage lie in ordered side tables.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::chunks::{CHUNK, Chunks, push_within};
+pub use super::day_log::SideCell;
+pub use super::lane::{CounterCell, Lane, Meta};
 use super::observation::{Join, Observation, ObservationKey, ObservationTable};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
@@ -21,215 +21,14 @@ pub const BUCKET_CELLS_MAX: usize = 16_000_000;
 /// Late deltas of one slot: late usage is an exception, and what is more wants a correction by hand.
 pub const LATE_CELLS_MAX: usize = 4_000_000;
 
-/// What a counter needs to know of its series to be added to, packed so that it shares the counter's cache line.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Meta(u32);
-
-impl Meta {
-    /// Roots that 19 bits can tell apart.
-    pub const ROOTS_MAX: usize = 1 << 19;
-    /// Meters that 12 bits can tell apart.
-    pub const METERS_MAX: usize = 1 << 12;
-
-    /// `checked`: each record's time must be compared with the account's membership.
-    pub fn new(root: u32, meter: u16, checked: bool) -> Meta {
-        assert!((root as usize) < Meta::ROOTS_MAX && usize::from(meter) < Meta::METERS_MAX);
-        Meta(root | u32::from(meter) << 19 | u32::from(checked) << 31)
-    }
-
-    #[inline]
-    pub fn root(self) -> usize {
-        (self.0 & (Meta::ROOTS_MAX as u32 - 1)) as usize
-    }
-
-    #[inline]
-    pub fn meter(self) -> usize {
-        (self.0 >> 19) as usize & (Meta::METERS_MAX - 1)
-    }
-
-    #[inline]
-    pub fn checked(self) -> bool {
-        self.0 >> 31 != 0
-    }
-}
-
-/// A counter's bucket of one month: 24 bytes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct CounterCell {
-    low: u64,
-    high: u64,
-    /// Lower 32 bits of the number of records; the rest is in the lane's carries.
-    records: u32,
-    pub meta: Meta,
-}
-
-impl CounterCell {
-    #[inline]
-    pub fn value(&self) -> i128 {
-        (u128::from(self.low) | u128::from(self.high) << 64) as i128
-    }
-
-    /// Makes `sum` the value and counts one record, all checks being done. True where the cell was empty or its 32 bits
-    /// of records overflowed: [`Lane::note_record`] is to be told.
-    #[inline]
-    pub fn count(&mut self, sum: i128) -> bool {
-        self.set_value(sum);
-        self.records = self.records.wrapping_add(1);
-        self.records <= 1
-    }
-
-    #[inline]
-    fn set_value(&mut self, value: i128) {
-        (self.low, self.high) = (value as u64, (value as u128 >> 64) as u64);
-    }
-}
-
-/// The cells of one cycle of every hierarchy that has its cycle here.
-#[derive(Clone, Debug, Default)]
-pub struct Lane {
-    /// By series number. A chunk without a counted record is absent.
-    pub(super) cells: Chunks<CounterCell>,
-    /// Counted cells a chunk; a chunk that comes to none leaves memory.
-    used: Vec<u32>,
-    /// Number of times that a cell's 32 bits of records overflowed.
-    carries: BTreeMap<u32, u32>,
-    /// Records of all cells, modulo 2^64.
-    records: u64,
-}
-
-impl Lane {
-    /// The cell of a series, where its chunk is here.
-    #[inline]
-    pub fn cell_mut(&mut self, number: u32) -> Option<&mut CounterCell> {
-        self.cells.get_mut(number as usize)
-    }
-
-    /// Reads a bit of each cell, so that their memory is on its way all at once before they are added to one by one.
-    /// Numbers are those of the cells plus `above`; others are passed over.
-    #[inline]
-    pub fn touch(&self, numbers: &[u64], above: u64) {
-        let mut seen = 0;
-        for number in numbers {
-            let cell = self.cells.get(number.wrapping_sub(above) as usize);
-            seen ^= cell.map_or(0, |cell| cell.meta.0);
-        }
-        std::hint::black_box(seen);
-    }
-
-    /// Chunks of cells, empty ones included.
-    pub fn chunk_count(&self) -> usize {
-        self.cells.chunk_count()
-    }
-
-    /// Must follow every [`CounterCell::count`], with its answer.
-    #[inline]
-    pub fn note_record(&mut self, number: u32, is_first_or_carry: bool) {
-        self.records = self.records.wrapping_add(1);
-        if is_first_or_carry {
-            self.first_or_carry(number);
-        }
-    }
-
-    #[cold]
-    fn first_or_carry(&mut self, number: u32) {
-        if self.cells[number as usize].records == 0 {
-            *self.carries.entry(number).or_default() += 1;
-        } else if !self.carries.contains_key(&number) {
-            let chunk = number as usize / CHUNK;
-            if self.used.len() <= chunk {
-                self.used.resize(chunk + 1, 0);
-            }
-            self.used[chunk] += 1;
-        }
-    }
-
-    /// Makes room up to the series; `meta` tells each new cell's.
-    pub fn cover(&mut self, number: u32, series: usize, meta: &dyn Fn(u32) -> Meta) {
-        let chunk = number as usize / CHUNK;
-        let first = chunk * CHUNK;
-        let cells = self.cells.chunk_mut(chunk);
-        let until = series.min(first + CHUNK);
-        if until == first + CHUNK {
-            cells.reserve_exact(CHUNK - cells.len());
-        }
-        for index in first + cells.len()..until {
-            push_within(cells, CounterCell { meta: meta(index as u32), ..CounterCell::default() });
-        }
-    }
-
-    /// Sum and number of records; zeros where nothing was counted.
-    pub fn read(&self, number: u32) -> (i128, u64) {
-        let Some(cell) = self.cells.get(number as usize) else {
-            return (0, 0);
-        };
-        let carries = u64::from(self.carries.get(&number).copied().unwrap_or(0));
-        (cell.value(), carries << 32 | u64::from(cell.records))
-    }
-
-    /// Puts a cell back as a snapshot told it; its chunk must be covered.
-    pub fn restore(&mut self, number: u32, value: i128, records: u64) {
-        let cell = self.cells.get_mut(number as usize).expect("a restored cell's chunk is covered");
-        cell.set_value(value);
-        cell.records = records as u32;
-        self.records = self.records.wrapping_add(records);
-        if records >> 32 > 0 {
-            self.carries.insert(number, (records >> 32) as u32);
-        }
-        let chunk = number as usize / CHUNK;
-        if self.used.len() <= chunk {
-            self.used.resize(chunk + 1, 0);
-        }
-        self.used[chunk] += 1;
-    }
-
-    /// Forgets a cell, and its chunk with the last one.
-    pub fn forget(&mut self, number: u32) {
-        let (_, records) = self.read(number);
-        if records == 0 {
-            return;
-        }
-        self.records = self.records.wrapping_sub(records);
-        self.carries.remove(&number);
-        let chunk = number as usize / CHUNK;
-        self.used[chunk] -= 1;
-        if self.used[chunk] == 0 {
-            self.cells.clear_chunk(chunk);
-        } else if let Some(cell) = self.cells.get_mut(number as usize) {
-            *cell = CounterCell { meta: cell.meta, ..CounterCell::default() };
-        }
-    }
-
-    /// Series with a counted record, in order.
-    pub fn counted(&self) -> impl Iterator<Item = (u32, i128, u64)> + '_ {
-        (0..self.cells.chunk_count()).flat_map(move |chunk| {
-            let numbers = (0..self.cells.chunk(chunk).len()).map(move |index| (chunk * CHUNK + index) as u32);
-            numbers.filter_map(move |number| {
-                let (value, records) = self.read(number);
-                (records > 0).then_some((number, value, records))
-            })
-        })
-    }
-
-    fn freeze(&mut self) -> Lane {
-        Lane { cells: self.cells.freeze(), used: self.used.clone(), carries: self.carries.clone(), ..*self }
-    }
-}
-
 /// Which cell of a side table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SideKey {
     pub number: u32,
     /// Ordinal of the cycle.
     pub cycle: u32,
-    /// Ordinal of the hour or day in the cycle; `None` for a month.
+    /// See [`crate::pricing::document::Bucket::number`].
     pub bucket: Option<u16>,
-}
-
-/// A cell of a side table.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SideCell {
-    pub value: i128,
-    pub records: u64,
 }
 
 /// An ordered table of cells, grouped so that a write beside a frozen copy copies one group.
@@ -258,14 +57,14 @@ impl SideTable {
         Err(Refusal::new(Reason::LimitReached, detail))
     }
 
-    /// Makes `sum` the value of a cell and counts one record, all checks being done.
-    pub fn count(&mut self, key: SideKey, sum: i128) {
+    /// Makes `sum` the value of a cell and counts some records, all checks being done.
+    pub fn count(&mut self, key: SideKey, sum: i128, records: u64) {
         let group = Arc::make_mut(self.groups.entry(key.number / GROUP).or_default());
         let before = group.len();
         let cell = group.entry(key).or_default();
-        *cell = SideCell { value: sum, records: cell.records + 1 };
+        *cell = SideCell { value: sum, records: cell.records + records };
         self.len += group.len() - before;
-        self.records = self.records.wrapping_add(1);
+        self.records = self.records.wrapping_add(records);
     }
 
     pub fn get(&self, key: &SideKey) -> Option<SideCell> {
@@ -355,7 +154,7 @@ fn too_large(quantity: i128, ceiling: i128) -> Refusal {
 pub struct Counters {
     /// By cycle ordinal modulo [`LANES`].
     pub lanes: [Lane; LANES],
-    /// Hour and day cells of the same cycles.
+    /// The cells of the same cycles that no lane holds.
     pub buckets: SideTable,
     /// Counted after the cycle's cut.
     pub late: SideTable,
@@ -374,7 +173,7 @@ pub fn lane_of(cycle_ordinal: u32) -> usize {
 impl Counters {
     /// The records in all cells. It looks at none of them, so that a status costs the same at any size.
     pub fn records(&self) -> u64 {
-        let lanes = self.lanes.iter().map(|lane| lane.records);
+        let lanes = self.lanes.iter().map(Lane::records);
         lanes.chain([self.buckets.records, self.late.records]).fold(0, u64::wrapping_add)
     }
 
@@ -437,15 +236,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn meta_packs_and_unpacks() {
-        for (root, meter, checked) in [(0, 0, false), (524_287, 4_095, true), (1, 4_095, false), (524_287, 0, true)] {
-            let meta = Meta::new(root, meter, checked);
-            assert_eq!((meta.root(), meta.meter(), meta.checked()), (root as usize, usize::from(meter), checked));
-        }
-        assert_eq!(std::mem::size_of::<CounterCell>(), 24);
-    }
-
-    #[test]
     fn sums_stay_below_their_ceiling() {
         fn check(value: i128, quantity: i128, ceiling: i128, expected: Option<i128>) {
             assert_eq!(add(value, quantity, ceiling).ok(), expected);
@@ -459,36 +249,16 @@ mod tests {
     }
 
     #[test]
-    fn lanes_count_records_past_32_bits_and_forget() {
-        let mut lane = Lane::default();
-        lane.cover(300, 301, &|_| Meta::default());
-        lane.restore(300, -5, u64::from(u32::MAX));
-        let mut count = |sum: i128| {
-            let is_first_or_carry = lane.cell_mut(300).unwrap().count(sum);
-            lane.note_record(300, is_first_or_carry);
-            lane.read(300)
-        };
-        assert_eq!(count(-6), (-6, 1 << 32));
-        assert_eq!(count(-7), (-7, (1 << 32) + 1));
-        assert_eq!(lane.counted().collect::<Vec<_>>(), [(300, -7, (1 << 32) + 1)]);
-        assert_eq!(lane.freeze().records, (1 << 32) + 1);
-        lane.forget(300);
-        assert_eq!(lane.records, 0);
-        assert_eq!((lane.read(300), lane.counted().count()), ((0, 0), 0));
-        assert!(lane.cell_mut(300).is_none());
-    }
-
-    #[test]
     fn side_tables_are_bounded_and_ordered() {
         let key = |number, cycle, bucket| SideKey { number, cycle, bucket: Some(bucket) };
         let mut table = SideTable::default();
         for (number, cycle, bucket) in [(300, 2, 5), (300, 2, 1), (300, 3, 0), (1, 2, 0)] {
             table.check_room(1, 4).unwrap();
-            table.count(key(number, cycle, bucket), 2);
+            table.count(key(number, cycle, bucket), 2, 1);
         }
         assert_eq!(table.check_room(1, 4).unwrap_err().reason, Reason::LimitReached);
         table.check_room(0, 4).unwrap();
-        table.count(key(300, 2, 5), 10);
+        table.count(key(300, 2, 5), 10, 1);
         let of: Vec<_> = table.of(300, 2).map(|(key, cell)| (key.bucket, cell.value, cell.records)).collect();
         assert_eq!(of, [(Some(1), 2, 1), (Some(5), 10, 2)]);
         assert_eq!(table.records, 5);

@@ -5,11 +5,13 @@
 pub mod archive_rows;
 pub mod chunks;
 pub mod counter;
+pub mod day_log;
 pub mod deduplication;
 pub mod id_runs;
 pub mod id_shares;
 pub mod ids;
 pub mod inherited_ids;
+mod lane;
 pub mod last_totals;
 pub mod numbers;
 pub mod observation;

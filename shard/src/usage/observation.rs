@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use ethnum::I256;
 
+use super::day_log;
 use crate::base::money::{SCALE, print_scaled};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{DAY, Period, Timestamp};
@@ -28,8 +29,8 @@ pub struct ObservationKey {
     pub number: u32,
     /// Ordinal of the cycle.
     pub cycle: u32,
-    /// What there is one entry of: the instant of a level in nanoseconds, an [`addition_key`], the value that came, 0
-    /// for the latest record.
+    /// What there is one entry of: the instant of a level in nanoseconds, an [`addition_key`], the value that came, the
+    /// day number of a latest record, or a [`correction_key`].
     pub at: i128,
 }
 
@@ -40,7 +41,7 @@ pub struct Observation {
     pub value: i128,
     /// When the record ended, of the latest.
     pub end: i64,
-    /// Of the record that gave the value, where only one does.
+    /// Of the record that gave the value, where only one does. A distinct value has its day log here instead.
     pub id: Box<[u8]>,
     /// Where every record is kept: more of the same instant, sorted; the first is in `id` and `value`.
     pub more: Vec<(Box<[u8]>, i128)>,
@@ -51,7 +52,12 @@ impl Observation {
     pub fn join(&mut self, other: Observation, join: Join) {
         match join {
             // Entries are few and bounded, so that the sum fits.
-            Join::Add => self.value = self.value.saturating_add(other.value),
+            Join::Add => {
+                self.value = self.value.saturating_add(other.value);
+                let mut log = Vec::from(std::mem::take(&mut self.id));
+                day_log::merge(&mut log, &other.id, false);
+                self.id = log.into();
+            }
             Join::Latest if (other.end, &other.id, other.value) > (self.end, &self.id, self.value) => *self = other,
             Join::Latest => {}
             Join::Collect => {
@@ -188,7 +194,7 @@ impl ObservationTable {
 pub struct Entry {
     pub at: i128,
     pub value: i128,
-    /// Of the record, where every one is kept.
+    /// Of the record, where every one is kept. The day log of a distinct value.
     pub id: Box<[u8]>,
 }
 
@@ -200,7 +206,7 @@ impl Entry {
 
     /// What is kept at an instant, or of a value.
     pub fn all_of(at: i128, observations: Observation, join: Join) -> impl Iterator<Item = Entry> {
-        let id = if join == Join::Collect { observations.id } else { Box::default() };
+        let id = if join == Join::Latest { Box::default() } else { observations.id };
         let first = Entry { at, value: observations.value, id };
         std::iter::once(first).chain(observations.more.into_iter().map(move |(id, value)| Entry { at, value, id }))
     }
@@ -233,6 +239,12 @@ pub struct Addition {
     pub units: i128,
     /// Nanoseconds of the cycle that they are there for.
     pub time: i128,
+}
+
+impl Addition {
+    pub fn time_added(&self) -> Timestamp {
+        Timestamp(self.key.div_euclid(SHARE_PARTS + 2) as i64)
+    }
 }
 
 /// The units that were added in a cycle while their level counts; one without a share is there for as long as that goes
@@ -269,9 +281,20 @@ pub fn joined(
     all
 }
 
-/// Joined entries as a fold reads them.
+/// Joined entries as a fold reads them. The latest records of several days are in the order of their ends.
 pub fn entries_of(joined: BTreeMap<i128, Observation>, join: Join) -> Vec<Entry> {
-    joined.into_iter().flat_map(|(at, observations)| Entry::all_of(at, observations, join)).collect()
+    let mut all = Vec::from_iter(joined);
+    if join == Join::Latest && all.iter().any(|(_, latest)| latest.end != 0) {
+        all.sort_by(|(_, one), (_, other)| (one.end, &one.id, one.value).cmp(&(other.end, &other.id, other.value)));
+        all.iter_mut().for_each(|(at, latest)| *at = latest.end.into());
+    }
+    all.into_iter().flat_map(|(at, observations)| Entry::all_of(at, observations, join)).collect()
+}
+
+/// The key of the entry that says, as a negative value, how many records of a bucket are corrections or were retracted.
+/// It is below all other keys of a meter that accepts corrections.
+pub fn correction_key(bucket: Option<u16>) -> i128 {
+    -1 - i128::from(bucket.unwrap_or(0))
 }
 
 /// The values that count: those that came more often than they were taken back.

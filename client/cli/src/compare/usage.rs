@@ -6,7 +6,7 @@ use reckoner_files::old_bill::layout::Field;
 use reckoner_files::old_bill::reader::BillRow;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Quantity;
-use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
+use reckoner_shard::base::time::{CycleId, DAY, HOUR, Timestamp};
 use reckoner_shard::base::wide::{Rounding, multiply_divide};
 use reckoner_shard::pricing::document::{Aggregation, Bucket};
 use reckoner_shard::usage::record::UsageRecord;
@@ -52,7 +52,8 @@ impl SeriesUsage {
     }
 
     pub fn add(&mut self, row: &BillRow<'_>, quantity: Quantity) -> Result<(), String> {
-        let start = if self.is_month_sum { None } else { row.start()? };
+        let day_of = |start: Timestamp| Timestamp(start.0.div_euclid(DAY) * DAY);
+        let start = row.start()?.map(|start| if self.is_month_sum { day_of(start) } else { start });
         *self.quantities.entry(start.unwrap_or(self.record.start)).or_default() += quantity.0;
         Ok(())
     }

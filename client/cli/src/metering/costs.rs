@@ -60,8 +60,7 @@ pub(super) async fn run(arguments: CostsArguments, globals: &Globals, out: &Out)
     out.say(&format!("the usage of {customer} in {} costs {} {}", reply.cycle, reply.cost, reply.currency));
     if by_day && !reply.meters_without_days.is_empty() {
         out.warn(&format!(
-            "these meters have no daily totals, so their rows have no day: {}. Daily totals need the aggregation \
-             `sum` or `count`, and `bucket: day`",
+            "an earlier release counted these meters without days in this cycle, so their rows have no day: {}",
             reply.meters_without_days.join(", ")
         ));
     }

@@ -41,9 +41,10 @@ impl<'i> UsagePeriods<'i> {
 
     fn under_plans(&self, Plans { catalogue, terms, groups }: &Plans<'_>, line: &Line) -> Option<Period> {
         let (body, item) = (&self.invoice.body, self.invoice.body.item(line)?);
-        // The last plan prices all usage of a meter without daily totals.
+        // On an old bill, the last plan prices all usage of a meter without daily totals.
         let meter = catalogue.meter_by_id(item.meter.as_ref()?.as_str())?;
-        let sku = catalogue.sku_by_id(item.sku.as_str()).filter(|_| catalogue.meter(meter).tells_days())?;
+        let sku =
+            catalogue.sku_by_id(item.sku.as_str()).filter(|_| catalogue.meter(meter).splits_by_day(body.rules()))?;
 
         let id: &PriceId = match &line.source {
             Source::FreePool { pool } => {

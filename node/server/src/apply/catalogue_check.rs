@@ -9,8 +9,9 @@ use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::problem::{PathPart, Problem};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::rules::Feature;
+use reckoner_shard::base::time::{CycleOrDay, Timestamp};
 use reckoner_shard::contract::shared;
-use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::pricing::catalogue::{Catalogue, Meter};
 use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::catalogue_versions::{CatalogueVersions, NewVersion};
@@ -20,6 +21,7 @@ use crate::base::error::ApiError;
 use crate::routing::context::Context;
 use crate::routing::roster::{self, RosterQuery};
 use crate::routing::shard_client::Freshness;
+use crate::routing::shard_facts;
 
 /// Checks a version against the one that it replaces. If it compiles, it is added to `versions`.
 pub(super) async fn check(
@@ -59,10 +61,44 @@ pub(super) async fn check(
         Err(problems) => return Ok((None, problems)),
     };
 
+    if let Some(problem) = check_days(context, &catalogue, base.as_deref()).await? {
+        return Ok((None, vec![problem]));
+    }
     if base.is_none_or(|base| base.not_for != catalogue.not_for) {
         problems.extend(check_left_behind(context, document).await?);
     }
     Ok((Some(versions.add(Arc::new(catalogue)).await?), problems))
+}
+
+/// Rejects a new date that would divide usage which is counted without days, or was until the upgrade.
+async fn check_days(
+    context: &Arc<Context>,
+    version: &Catalogue,
+    base: Option<&Catalogue>,
+) -> Result<Option<Problem>, ApiError> {
+    let days_of = |catalogue: &Catalogue| {
+        let has_other_meters = !catalogue.meters().iter().all(Meter::has_daily_sums);
+        let clauses = catalogue.shared.iter().filter(|_| has_other_meters).flat_map(shared_clauses);
+        let dates = clauses.flat_map(|clause| [clause.heading().effective, clause.heading().until]);
+        let mut days = catalogue.days_beyond_version_3();
+        days.extend(dates.flatten().filter_map(CycleOrDay::day));
+        days
+    };
+    let days = &days_of(version) - &base.map(days_of).unwrap_or_default();
+    if days.is_empty() {
+        return Ok(None);
+    }
+    if !upgrade::is_supported(context, Feature::DayLogs).await {
+        let why = "a date within a cycle needs every node to run this release, or meters with `bucket: day`".to_owned();
+        return Ok(Some(unknown("meters", why, "finish the upgrade and try again")));
+    }
+    let usage = shard_facts::catalogue_use(context, &version.name).await?;
+    let divides = |day: &&Timestamp| usage.latest_billing_day > 1 || day.cycle().start() != **day;
+    Ok(days.range(..usage.undated_until).find(divides).map(|day| {
+        let (day, upgrade) = (day.date(), usage.undated_until.date());
+        let why = format!("usage cannot be divided on {day}, because it was counted without days until the upgrade");
+        unknown("effective", why, &format!("start the change on {upgrade} or a later day, or with the next cycle"))
+    }))
 }
 
 fn is_about_history(problem: &Problem) -> bool {

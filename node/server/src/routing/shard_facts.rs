@@ -32,6 +32,7 @@ pub async fn catalogue_use(context: &Arc<Context>, name: &CatalogueName) -> Resu
     let all = of_all(context, name.as_str()).await?.into_iter().map(|facts| CatalogueUse {
         closed_until: Timestamp(facts.closed_until_ns),
         latest_billing_day: facts.latest_billing_day as u8,
+        undated_until: Timestamp(facts.undated_until_ns),
     });
     Ok(all.fold(CatalogueUse::NONE, CatalogueUse::join))
 }
@@ -45,6 +46,7 @@ pub async fn here(context: &Arc<Context>, request: ShardFactsRequest) -> Result<
             catalogues: view.catalogues.values().flatten().map(|version| version.hash.to_vec().into()).collect(),
             closed_until_ns: usage.closed_until.0,
             latest_billing_day: usage.latest_billing_day.into(),
+            undated_until_ns: usage.undated_until.0,
         }
     });
     facts.await.map_err(|lost| ApiError::unavailable(lost.to_string()))

@@ -163,13 +163,22 @@ impl PlanTerms {
         forms
     }
 
-    /// The time that stands for usage which cannot be divided: somebody's last moment with a plan, or the cycle's.
-    pub fn last_moment(&self, user: User<'_>, cycle: &Period) -> Timestamp {
+    /// The time that stands for usage without a day: a user's last moment with a plan within some `times` that begin
+    /// with the cycle, or else their own last moment.
+    pub fn last_moment(&self, user: User<'_>, times: &Period) -> Timestamp {
         if self.coverages.is_empty() {
-            return Timestamp(cycle.until.0 - 1);
+            return Timestamp(times.until.0 - 1);
         }
-        let ends = self.coverages(user).flat_map(|own| &own.plans).map(|(time, _)| time.until);
-        Timestamp(ends.max().unwrap_or(cycle.until).0 - 1)
+        let plans = self.coverages(user).flat_map(|own| &own.plans).filter(|(time, _)| time.from < times.until);
+        Timestamp(plans.map(|(time, _)| time.until).max().map_or(times.until, |end| end.min(times.until)).0 - 1)
+    }
+
+    /// All times at which a plan or an allowance starts, changes or ends.
+    pub(in crate::billing) fn bounds(&self) -> impl Iterator<Item = Timestamp> {
+        let plans = self.coverages.values().flatten().flat_map(|coverage| &coverage.plans).map(|(time, _)| time);
+        let grants = self.grants.iter().flat_map(|grant| &grant.usable).map(|(time, _)| time);
+        let parts = self.grants.iter().flat_map(|grant| &grant.parts).map(|part| part.until);
+        plans.chain(grants).flat_map(|time| [time.from, time.until]).chain(parts)
     }
 
     /// The SKUs that any plan prices.

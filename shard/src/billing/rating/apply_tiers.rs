@@ -121,7 +121,7 @@ impl<'a> UsageStage<'a> {
             return self.apply_tiers_by_part(price, ladders, pool, members);
         }
         let ladder = changed.as_ref().map_or(&price.ladder, |ladders| ladders[0].1);
-        let (start, Progress { before, after, .. }) = (self.charges.len(), self.progress);
+        let (start, &Progress { before, after, .. }) = (self.charges.len(), &self.progress);
         if !price.free_units.is_zero() {
             let free = Source::FreeUnits { price: price.id.clone() };
             self.give_free(self.free_units(price), price.attribution, free, pool, members, window)?;
@@ -146,7 +146,9 @@ impl<'a> UsageStage<'a> {
             }),
         };
         charged.ok_or_else(overflow)?;
-        keep_tier_cap(ladder, &mut slices, self.progress.tier_cost);
+        if !price.prorates {
+            keep_tier_cap(ladder, &mut slices, self.progress.tier_cost);
+        }
         for slice in &slices {
             self.divide((price, ladder), slice, pool, members, &weights, window);
         }

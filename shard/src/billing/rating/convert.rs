@@ -2,14 +2,15 @@
 //! largest remainder (docs/pricing/rules/tiers-and-pools.md). Where a price begins anew each day or hour, each of them
 //! is a pool.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ethnum::I256;
 
 use super::attribute::{Parts, prorata, prorata_parts};
-use super::measure::{Window, within};
-use super::usage_stage::{ChargeReason, Members, UsageStage, parts_of};
+use super::measure::{MeasuredSeries, Window, within};
+use super::usage_stage::{ChargeReason, Ladders, Members, PoolKeys, PricedSeries, UsageStage, parts_of};
 use crate::base::money::{Money, Quantity, SCALE};
+use crate::base::time::{HOUR, Period};
 use crate::base::wide::{Rounding, divide, power_of_ten, product};
 use crate::billing::body::bill::UnpricedReason;
 use crate::billing::input::FoldError;
@@ -27,7 +28,7 @@ type Conversion = (Convert, u32, Aggregation, Option<Bucket>);
 /// A price, with the decimals and the mode to which its pool is rounded here.
 type RoundedPrice<'p> = (&'p Price, Option<(i32, Rounding)>);
 
-impl UsageStage<'_> {
+impl<'a> UsageStage<'a> {
     /// Each day or hour in which a member has a counter, with those that have one and those that are subscribed to.
     /// `None` where the price's pools do not begin anew within the cycle.
     #[inline]
@@ -89,9 +90,13 @@ impl UsageStage<'_> {
     }
 
     /// Fills in what is left of the members, and their lots where their price begins anew within the cycle.
-    pub(super) fn convert(&mut self, (price, rounding): RoundedPrice<'_>, members: &Members) -> Result<(), FoldError> {
+    pub(super) fn convert(
+        &mut self,
+        (price, rounding): RoundedPrice<'_>,
+        (members, unused): (&Members, &[&PricedSeries<'_>]),
+    ) -> Result<(), FoldError> {
         let Some(windows) = self.windows(price, members) else {
-            let parts = self.convert_within((price, rounding), members, None)?;
+            let parts = self.convert_within((price, rounding), (members, unused), None)?;
             members.iter().zip(&parts).for_each(|(index, part)| self.left[*index] += part);
             return Ok(());
         };
@@ -100,7 +105,7 @@ impl UsageStage<'_> {
         let lots = |index: &usize| (*index, self.measure.lots(&self.used[*index].measured));
         let counted: CountedLots = members.iter().map(lots).collect();
         for (window, here) in windows {
-            let parts = self.convert_within((price, rounding), &here, Some((&window, &counted)))?;
+            let parts = self.convert_within((price, rounding), (&here, &[]), Some((&window, &counted)))?;
             for (index, part) in here.iter().zip(parts) {
                 self.left[*index] += part;
                 let lots = self.lots_within(*index, part, &window, &counted[index]);
@@ -129,7 +134,7 @@ impl UsageStage<'_> {
     fn convert_within(
         &self,
         (price, rounding): RoundedPrice<'_>,
-        members: &Members,
+        (members, unused): (&Members, &[&PricedSeries<'_>]),
         part: Option<(&Window, &CountedLots)>,
     ) -> Result<Parts, FoldError> {
         let overflow = || FoldError::Overflow { what: format!("the quantity under price {}", price.id) };
@@ -149,36 +154,28 @@ impl UsageStage<'_> {
         let mut units = parts_of(members, |_| 0);
         let mut others: Vec<(Conversion, usize)> = Vec::new();
         for (position, index) in members.iter().enumerate() {
-            let used = &self.used[*index];
-            let (meter, convert) = (self.catalogue.meter(used.measured.meter), self.catalogue.sku(used.sku).convert);
-            // Sums and counts are added up alike, so they are divided together.
-            let aggregation = match meter.aggregation {
-                Aggregation::Count => Aggregation::Sum,
-                other => other,
-            };
+            let conversion @ (convert, scale, aggregation, _) = self.conversion(&self.used[*index]);
             if aggregation == Aggregation::Sum && convert.divide == Quantity::ONE && !convert.by_hours_of_cycle {
-                units[position] = product(value_of(*index), power_of_ten(SCALE - meter.scale)).ok_or_else(overflow)?;
+                units[position] = product(value_of(*index), power_of_ten(SCALE - scale)).ok_or_else(overflow)?;
                 continue;
             }
-            let by_bucket = matches!(aggregation, Aggregation::Maximum | Aggregation::Percentile95);
-            let bucket = Some(meter.bucket).filter(|_| by_bucket);
-            others.push(((convert, meter.scale, aggregation, bucket), position));
+            others.push((conversion, position));
         }
 
         // Each group is converted as a whole and then shared out.
         others.sort_unstable();
         for group in others.chunk_by(|one, next| one.0 == next.0) {
-            let ((convert, scale, aggregation, _), _) = &group[0];
-            let positions = || group.iter().map(|(_, position)| *position);
+            let (conversion, positions) = (group[0].0, || group.iter().map(|(_, position)| *position));
             let series: Vec<_> = positions().map(|position| &self.used[members[position]].measured).collect();
-            let alone: Vec<i128> = positions().map(|position| value_of(members[position])).collect();
-            let sum = self.measure.together(&series, &alone, window);
-            let hours = if convert.by_hours_of_cycle { self.hours } else { 1 };
-            let scaled = sum.checked_mul(I256::from(power_of_ten(2 * SCALE - scale))).ok_or_else(overflow)?;
-            let length = I256::from(self.measure.length(*aggregation));
-            let divisor = I256::from(convert.divide.0) * I256::from(hours) * length;
-            let total = i128::try_from(divide(scaled, divisor, Rounding::HalfUp)).map_err(|_| overflow())?;
-            for (position, part) in positions().zip(self.shares(total, &series, alone)) {
+            let shares = if window.is_none() && series.iter().any(|series| series.part.is_some()) {
+                let alike = unused.iter().filter(|part| self.conversion(part) == conversion);
+                self.convert_parts(conversion, &series, &Vec::from_iter(alike.map(|part| &part.measured)))
+            } else {
+                let alone: Vec<i128> = positions().map(|position| value_of(members[position])).collect();
+                let total = self.units(conversion, self.measure.together(&series, &alone, window));
+                total.map(|total| self.shares(total, &series, alone))
+            };
+            for (position, part) in positions().zip(shares.ok_or_else(overflow)?) {
                 units[position] = part;
             }
         }
@@ -194,9 +191,63 @@ impl UsageStage<'_> {
         Ok(units)
     }
 
+    fn conversion(&self, used: &PricedSeries<'_>) -> Conversion {
+        let meter = self.catalogue.meter(used.measured.meter);
+        // Sums and counts are added up alike, so they are divided together.
+        let aggregation = if meter.aggregation == Aggregation::Count { Aggregation::Sum } else { meter.aggregation };
+        let by_bucket = matches!(aggregation, Aggregation::Maximum | Aggregation::Percentile95);
+        (self.catalogue.sku(used.sku).convert, meter.scale, aggregation, by_bucket.then_some(meter.bucket))
+    }
+
+    /// A measure in priced units. `None` on overflow.
+    fn units(&self, (convert, scale, aggregation, _): Conversion, measure: I256) -> Option<i128> {
+        let hours = if convert.by_hours_of_cycle { self.hours } else { 1 };
+        let scaled = measure.checked_mul(I256::from(power_of_ten(2 * SCALE - scale)))?;
+        let divisor = I256::from(convert.divide.0) * I256::from(hours) * I256::from(self.measure.length(aggregation));
+        i128::try_from(divide(scaled, divisor, Rounding::HalfUp)).ok()
+    }
+
+    /// The units of members that include parts of series. In each stretch of days, the series that are in the pool then
+    /// share what their joint measure grows by. Rounding the running measure keeps the sum of the parts exact.
+    fn convert_parts(
+        &self,
+        conversion: Conversion,
+        members: &[&MeasuredSeries],
+        unused: &[&MeasuredSeries],
+    ) -> Option<Vec<i128>> {
+        let (measure, mut units) = (&self.measure, vec![0; members.len()]);
+        let times = members.iter().chain(unused).map(|series| measure.time_of(series));
+        let bounds = Vec::from_iter(BTreeSet::from_iter(times.flat_map(|time| [time.from, time.until])));
+        for time in bounds.windows(2).map(|pair| Period { from: pair[0], until: pair[1] }) {
+            let is_present = |series: &&MeasuredSeries| measure.time_of(series).contains(time.from);
+            let positions = Vec::from_iter((0..members.len()).filter(|position| is_present(&members[*position])));
+            let present = Vec::from_iter(positions.iter().map(|position| members[*position]));
+            let pool = Vec::from_iter(present.iter().copied().chain(unused.iter().copied().filter(is_present)));
+            let [before, after] = [time.from, time.until].map(|end| self.units(conversion, measure.until(&pool, end)));
+            let growth = Vec::from_iter(present.iter().map(|series| measure.growth(series, &time)));
+            let total = if present.iter().any(|series| series.is_used()) { (after? - before?).max(0) } else { 0 };
+            positions.iter().zip(self.shares(total, &present, growth)).for_each(|(at, share)| units[*at] += share);
+        }
+        Some(units)
+    }
+
+    /// The unused parts of series by the position of the pool that they would be in.
+    pub(super) fn unused_parts_by_pool(&self, pools: &Ladders<'a>) -> BTreeMap<usize, Vec<&'a PricedSeries<'a>>> {
+        let (mut parts, mut keys) = (BTreeMap::<usize, Vec<_>>::new(), PoolKeys::new());
+        for part in self.context.unused_parts {
+            let price = self.catalogue.sku(part.sku).price;
+            keys.clear();
+            self.keys(part, &self.catalogue.price(price).split_by, &mut keys);
+            if let Ok(position) = pools.binary_search_by(|(id, known, _)| (*id, known).cmp(&((price, false), &keys))) {
+                parts.entry(position).or_default().push(part);
+            }
+        }
+        parts
+    }
+
     /// A total divided by what each series comes to alone. The percentiles of all may be zero where that of their sum
     /// is not; then it is divided by what they used.
-    fn shares(&self, total: i128, series: &[&super::measure::MeasuredSeries], mut alone: Vec<i128>) -> Vec<i128> {
+    fn shares(&self, total: i128, series: &[&MeasuredSeries], mut alone: Vec<i128>) -> Vec<i128> {
         if total == 0 {
             return vec![0; series.len()];
         }
@@ -216,6 +267,12 @@ impl UsageStage<'_> {
             let by_change =
                 !changes.is_empty() && self.catalogue.price(sku.price).ladders(&self.measure.cycle).len() > 1;
             if !by_pool && !by_price && !by_change || self.lots.contains_key(&index) {
+                continue;
+            }
+            // A series whose quantities do not add up is in parts, one for each price.
+            if !self.catalogue.meter(used.measured.meter).aggregation.rules().is_additive {
+                let hour = ((used.time.from.0 - self.measure.cycle.from.0) / HOUR) as u32;
+                self.lots.insert(index, vec![(hour, self.left[index])]);
                 continue;
             }
             let (times, values): (Vec<u32>, Vec<i128>) = self.measure.lots(&used.measured).into_iter().unzip();

@@ -15,6 +15,7 @@ impl UsageStage<'_> {
         let is_cut = members.windows(2).any(|pair| self.used[pair[0]].time != self.used[pair[1]].time)
             && self.context.rules.shares_progress
             && price.attribution == Attribution::Prorata
+            && !price.prorates
             && matches!(price.period, PoolPeriod::Cycle | PoolPeriod::ContractYear);
         if is_cut {
             self.deal_by_days(first, members);

@@ -29,7 +29,17 @@ pub struct MeasuredSeries {
     /// Its counters, sorted by bucket.
     pub counters: Range<usize>,
     /// Of a level: when it counts, in order.
-    active: Box<[ActivePeriod]>,
+    pub(super) active: Box<[ActivePeriod]>,
+    /// Set if it is a part of a series whose quantities do not add up. `value` is then what the part adds.
+    pub part: Option<Box<SeriesPart>>,
+}
+
+/// The days of a series that one set of terms prices.
+#[derive(Clone, Debug)]
+pub struct SeriesPart {
+    pub time: Period,
+    /// The counters of the whole series.
+    pub whole: Range<usize>,
 }
 
 /// A part of a cycle in which a level counts.
@@ -50,7 +60,7 @@ impl ActivePeriod {
 impl MeasuredSeries {
     /// A series that nothing was counted in.
     pub fn nothing(meter: MeterIndex) -> MeasuredSeries {
-        MeasuredSeries { meter, value: 0, shown: 0, sum: 0, counters: 0..0, active: Box::default() }
+        MeasuredSeries { meter, value: 0, shown: 0, sum: 0, counters: 0..0, active: Box::default(), part: None }
     }
 
     /// What the counters of a series, sorted by bucket, come to; a level counts while it is `active`, `position` is the
@@ -65,7 +75,7 @@ impl MeasuredSeries {
         let (sum, first) = position;
         let whole = |value, shown, sum| {
             let counters = first..first + counters.len();
-            MeasuredSeries { meter: index, value, shown, sum, counters, active: active.into() }
+            MeasuredSeries { meter: index, value, shown, sum, counters, active: active.into(), part: None }
         };
         let observations =
             || counters.iter().flat_map(|counter| counter.observations.iter().cloned()).collect::<Vec<Entry>>();
@@ -115,6 +125,13 @@ impl MeasuredSeries {
         }
     }
 
+    fn active_within(&self, time: &Period) -> impl Iterator<Item = ActivePeriod> {
+        self.active.iter().filter(|active| active.period.overlaps(time)).map(|active| {
+            let period = Period { from: active.period.from.max(time.from), until: active.period.until.min(time.until) };
+            ActivePeriod { period, ..*active }
+        })
+    }
+
     /// Whether anything was used.
     pub fn is_used(&self) -> bool {
         self.sum > 0
@@ -138,15 +155,20 @@ impl<'a> Measure<'a> {
         &self.counters[series.counters.clone()]
     }
 
+    /// The counters of a series, or of the whole series if it is a part.
+    pub fn whole(&self, series: &MeasuredSeries) -> &'a [Counter<'a>] {
+        &self.counters[series.part.as_ref().map_or(&series.counters, |part| &part.whole).clone()]
+    }
+
+    /// The part of the cycle that a series stands for.
+    pub fn time_of(&self, series: &MeasuredSeries) -> Period {
+        series.part.as_ref().map_or(self.cycle, |part| part.time)
+    }
+
     /// Hour of the cycle in which a counter's bucket begins.
     pub fn hour_of(&self, series: &MeasuredSeries, counter: &Counter<'_>) -> u32 {
-        let bucket = u32::from(counter.bucket.unwrap_or(0));
-        match self.catalogue.meter(series.meter).bucket {
-            Bucket::Month => 0,
-            Bucket::Day => bucket * 24,
-            Bucket::Hour => bucket,
-            Bucket::FiveMinutes => bucket / 12,
-        }
+        let start = self.catalogue.meter(series.meter).bucket.start(&self.cycle, counter.bucket);
+        ((start.0 - self.cycle.from.0) / HOUR) as u32
     }
 
     /// The counters of a series as (hour, value), corrections taken off what they correct; their sum is not below zero.
@@ -179,8 +201,11 @@ impl<'a> Measure<'a> {
     /// What series of one aggregation come to together, in the cycle or within some hours; `values` are theirs alone.
     pub fn together(&self, members: &[&MeasuredSeries], values: &[i128], window: Option<&Window>) -> I256 {
         let aggregation = members.first().map(|series| self.catalogue.meter(series.meter).aggregation);
+        let is_monthly = || self.catalogue.meter(members[0].meter).bucket == Bucket::Month;
         match aggregation {
-            Some(Aggregation::Maximum) => self.buckets(members, window).into_values().max().unwrap_or_default(),
+            Some(Aggregation::Maximum) if !is_monthly() => {
+                self.buckets(members, window).into_values().max().unwrap_or_default()
+            }
             Some(Aggregation::Percentile95) => {
                 let bucket = self.catalogue.meter(members[0].meter).bucket;
                 percentile_95(self.buckets(members, window).into_values().collect(), intervals(&self.cycle, bucket))
@@ -204,14 +229,18 @@ impl<'a> Measure<'a> {
         buckets
     }
 
+    /// The entries of a level, in order of time.
+    fn level_entries(&self, series: &MeasuredSeries) -> Vec<Entry> {
+        let mut entries = Vec::from_iter(self.whole(series).iter().flat_map(|counter| counter.observations).cloned());
+        entries.sort_by_key(|entry| entry.at);
+        entries
+    }
+
     /// The levels of one series, each with the instant from which on it lasts; zero where it does not count.
     pub fn levels(&self, series: &MeasuredSeries) -> Vec<(i128, i128)> {
-        let mut entries: Vec<Entry> =
-            self.of(series).iter().flat_map(|counter| counter.observations.iter().cloned()).collect();
-        entries.sort_by_key(|entry| entry.at);
-        let mut levels = Vec::new();
+        let (entries, mut levels) = (self.level_entries(series), Vec::new());
         let leveling = leveling(self.catalogue.meter(series.meter));
-        for own in &series.active {
+        for own in series.active_within(&self.time_of(series)) {
             levels.extend(observation::levels(own.entries(&entries), &own.period, &leveling));
             levels.push((i128::from(own.period.until.0), 0));
         }
@@ -220,9 +249,26 @@ impl<'a> Measure<'a> {
 
     /// The units that were added to a level of one series, each with the time that it is there for.
     pub fn additions(&self, series: &MeasuredSeries) -> Vec<Addition> {
-        let entries: Vec<Entry> =
-            self.of(series).iter().flat_map(|counter| counter.observations.iter().cloned()).collect();
-        additions(self.catalogue.meter(series.meter), &entries, &self.cycle, &series.active)
+        self.additions_within(series, &self.time_of(series))
+    }
+
+    /// Added units belong to the time at which they were added, however long they stay.
+    fn additions_within(&self, series: &MeasuredSeries, time: &Period) -> Vec<Addition> {
+        let entries = self.level_entries(series);
+        let mut all = additions(self.catalogue.meter(series.meter), &entries, &self.cycle, &series.active);
+        all.retain(|addition| time.contains(addition.time_added()));
+        all
+    }
+
+    /// The integral of a level within a time. The whole series has been measured without a fault.
+    pub(super) fn integral(&self, series: &MeasuredSeries, time: &Period) -> i128 {
+        let meter = self.catalogue.meter(series.meter);
+        if meter.level.takes_shares() {
+            return of_additions(&self.additions_within(series, time)).unwrap_or_default();
+        }
+        let entries = self.level_entries(series);
+        let integral = |own: ActivePeriod| observation::integral(own.entries(&entries), &own.period, &leveling(meter));
+        series.active_within(time).filter_map(|own| integral(own).ok()).sum()
     }
 
     /// What several series keep, as (instant, id, place of the series, value), in order.
@@ -238,7 +284,7 @@ impl<'a> Measure<'a> {
 
     /// The different values of several series; one beyond [`UNIQUE_MAX`] is enough.
     pub fn union(&self, members: &[&MeasuredSeries]) -> BTreeSet<i128> {
-        let counters = members.iter().flat_map(|series| self.of(series));
+        let counters = members.iter().flat_map(|series| self.whole(series));
         let mut union = BTreeSet::new();
         for value in counters.flat_map(|counter| observation::values(counter.observations)) {
             union.insert(value);
@@ -289,7 +335,7 @@ fn leveling(meter: &Meter) -> LevelRules {
 }
 
 /// Buckets of a cycle.
-fn intervals(cycle: &Period, bucket: Bucket) -> usize {
+pub(super) fn intervals(cycle: &Period, bucket: Bucket) -> usize {
     let hours = ((cycle.until.0 - cycle.from.0) / HOUR) as usize;
     match bucket {
         Bucket::Month => 1,
@@ -300,7 +346,7 @@ fn intervals(cycle: &Period, bucket: Bucket) -> usize {
 }
 
 /// Of `intervals` values, those not given being zero, the highest that is left when the highest floor(5%) are dropped.
-fn percentile_95(mut values: Vec<I256>, intervals: usize) -> I256 {
+pub(super) fn percentile_95(mut values: Vec<I256>, intervals: usize) -> I256 {
     let dropped = intervals / 20;
     values.sort_by(|a, b| b.cmp(a));
     values.get(dropped).copied().unwrap_or_default().max(I256::ZERO)

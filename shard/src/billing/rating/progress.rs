@@ -7,7 +7,7 @@ use crate::pricing::document_price::Model;
 use crate::pricing::rate::{Ladder, Slice};
 
 /// The position of a part in its cycle. The default is that of a pool which lasts the whole cycle.
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 pub(super) struct Progress {
     /// The free units that earlier parts have used.
     pub free_used: Quantity,
@@ -16,6 +16,8 @@ pub(super) struct Progress {
     pub after: Quantity,
     /// The charges of earlier parts in the tier where this one starts.
     pub tier_cost: Money,
+    /// The series of earlier parts, for a price that looks at their levels or their records.
+    pub earlier: Vec<usize>,
     /// A later part charges the flat fee of a cycle without usage.
     pub has_later_flat_fee: bool,
     /// `None` if the pool has its limits to itself.

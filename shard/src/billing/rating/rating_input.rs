@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::attribute::netted;
-use super::measure::{ActivePeriod, MeasuredSeries};
+use super::days::DaySet;
+use super::measure::{ActivePeriod, Measure, MeasuredSeries};
 use super::usage_stage::{ChargeReason, PricedSeries, TierSelector};
 use crate::base::id::{AccountId, GroupName};
 use crate::base::text::{compare_texts, is_same_text};
@@ -17,7 +18,7 @@ use crate::billing::plans::plan_terms::{PlanTerms, User};
 use crate::contract::agreement::Agreements;
 use crate::contract::scope::Subject;
 use crate::contract::terms::{Clause, Contract};
-use crate::pricing::catalogue::{MeterIndex, SkuIndex};
+use crate::pricing::catalogue::{Catalogue, MeterIndex, SkuIndex};
 use crate::pricing::document::{Aggregation, Bucket};
 use crate::pricing::document_record::with_size;
 use crate::usage::series::SeriesKey;
@@ -28,33 +29,36 @@ pub(super) type UnpricedByPayer<'a> = BTreeMap<&'a AccountId, Vec<UnpricedUsage>
 pub(in crate::billing) struct RatingInput<'a> {
     /// Sorted by account, SKU id, then dimensions.
     pub used: Vec<PricedSeries<'a>>,
+    /// See [`super::usage_stage::ChargeContext::unused_parts`].
+    pub unused_parts: Vec<PricedSeries<'a>>,
     pub selectors: Vec<TierSelector<'a>>,
     pub unpriced: UnpricedByPayer<'a>,
 }
 
 /// The series of each counter whose meter has sizes, with its size as an attribute.
-pub(in crate::billing) fn sized_series(input: &FoldInput<'_>) -> Vec<SeriesKey> {
+pub(in crate::billing) fn sized_series(catalogue: &Catalogue, counters: &[Counter<'_>]) -> Vec<SeriesKey> {
     let sized = |counter: &Counter<'_>| {
-        let (size, _) = input.catalogue.meter(counter.meter).each_record.as_ref()?.size_of(counter.bucket)?;
+        let (size, _) = catalogue.meter(counter.meter).each_record.as_ref()?.size_of(counter.bucket)?;
         Some(with_size(counter.series, size))
     };
-    input.counters.iter().filter_map(sized).collect()
+    counters.iter().filter_map(sized).collect()
 }
 
 /// The counters, those of meters with sizes under their `sized` series and with their time alone as the bucket.
 /// They are added to `counters`, which is empty.
 pub(in crate::billing) fn with_sizes<'a>(
-    input: &FoldInput<'a>,
+    (catalogue, recorded): (&Catalogue, &[Counter<'a>]),
     sized: &'a [SeriesKey],
     mut counters: Vec<Counter<'a>>,
 ) -> Vec<Counter<'a>> {
     let mut sized = sized.iter().peekable();
-    counters.extend_from_slice(&input.counters);
+    counters.extend_from_slice(recorded);
     for counter in &mut counters {
         let Some(series) = sized.peek().copied() else { break };
-        let meter = input.catalogue.meter(counter.meter);
+        let meter = catalogue.meter(counter.meter);
         if let Some((_, time)) = meter.each_record.as_ref().and_then(|own| own.size_of(counter.bucket)) {
-            (counter.series, counter.bucket) = (series, Some(time).filter(|_| meter.bucket != Bucket::Month));
+            (counter.series, counter.bucket) =
+                (series, Some(time).filter(|time| meter.bucket != Bucket::Month || *time > 0));
             sized.next();
         }
     }
@@ -62,9 +66,10 @@ pub(in crate::billing) fn with_sizes<'a>(
 }
 
 /// Sorts the counters, joins those of a series and finds out what prices it. `used` is empty, and gets the series.
+/// Monthly counters must have been divided at the `changes`.
 pub(in crate::billing) fn gather<'a>(
     input: &FoldInput<'a>,
-    (contract, plans): (Option<&Contract>, &PlanTerms),
+    (contract, plans, changes): (Option<&Contract>, &PlanTerms, DaySet),
     counters: &mut [Counter<'a>],
     mut used: Vec<PricedSeries<'a>>,
 ) -> Result<RatingInput<'a>, FoldError> {
@@ -79,7 +84,7 @@ pub(in crate::billing) fn gather<'a>(
         counters.sort_by(|a, b| a.series.cmp(b.series).then_with(|| (a.bucket, a.value).cmp(&(b.bucket, b.value))));
     }
 
-    let mut selectors = Vec::new();
+    let (mut selectors, mut unused_parts) = (Vec::new(), Vec::new());
     let mut unpriced = UnpricedByPayer::new();
     let mut known: Option<(&AccountId, &'a AccountId, Option<_>, Option<&[Period]>)> = None;
     let mut at = 0;
@@ -126,21 +131,22 @@ pub(in crate::billing) fn gather<'a>(
         // Usage without an agreement, a SKU or a valid measure is reported as unpriced.
         let series = first.series;
         let user = User { account, group, payer, root: &hierarchy.root };
+        let (splits, is_additive) = (meter.splits_by_day(input.rules), meter.aggregation.rules().is_additive);
         let mut settle = |sku: Option<SkuIndex>, measured: MeasuredSeries, records: u64, time: Period| {
-            let at = if meter.tells_days() { time.from } else { plans.last_moment(user, &period) };
+            let at = if splits { time.from } else { plans.last_moment(user, &period) };
             let sku = sku.map(|sku| plans.sku_at(user, sku, at));
             let reason = match sku {
                 _ if !agreements.allow(catalogue, first.meter) => Some(UnpricedReason::NoAgreement),
                 None => Some(UnpricedReason::NoSku),
                 Some(_) => wrong,
             };
+            let is_charged =
+                |sku| measured.is_used() || records > 0 && catalogue.price(catalogue.sku(sku).price).charges_zero();
             match (reason, sku) {
-                (None, Some(sku))
-                    if measured.is_used()
-                        || records > 0 && catalogue.price(catalogue.sku(sku).price).charges_zero() =>
-                {
-                    let reason = ChargeReason::Counted;
-                    used.push(PricedSeries {
+                (None, Some(sku)) if is_charged(sku) || measured.part.is_some() => {
+                    let (list, reason) =
+                        (if is_charged(sku) { &mut used } else { &mut unused_parts }, ChargeReason::Counted);
+                    list.push(PricedSeries {
                         series,
                         sku,
                         payer,
@@ -166,39 +172,58 @@ pub(in crate::billing) fn gather<'a>(
 
         // SKUs for certain hours split the series, and so does each day on which its terms change.
         let cuts = |sku: Option<SkuIndex>| {
-            let Some(sku) = sku.filter(|_| meter.tells_days() && wrong.is_none()) else { return Vec::new() };
+            let has_changes = changes != 0 || !is_additive && !meter.price_days.is_empty();
+            let Some(sku) = sku.filter(|_| splits && has_changes && wrong.is_none()) else { return Vec::new() };
             let (id, group) = (catalogue.sku(sku).id.as_str(), group.map_or("", GroupName::as_str));
             let (account, payer) = (account.as_str(), payer.as_str());
             let (dimensions, has_seller) = (&*series.dimensions, catalogue.has_seller(first.meter));
             let subject = Subject { sku: id, dimensions, account, group, payer, at: period.from, has_seller };
-            plans.cuts(user, (sku, &subject), &dated, &period)
+            let mut cuts = plans.cuts(user, (sku, &subject), &dated, &period);
+            if !is_additive {
+                cuts.extend(meter.price_days.iter().filter(|day| period.from < **day && **day < period.until));
+                cuts.sort_unstable();
+                cuts.dedup();
+            }
+            cuts
         };
         let parts = if meter.names_hours && wrong.is_none() {
             by_hours(input, &mut counters[at..end])
         } else {
             let sku = catalogue.sku_of(first.meter, &series.operation, &series.region, &series.attributes);
-            if !meter.tells_days() || cuts(sku).is_empty() {
+            if cuts(sku).is_empty() {
                 settle(sku, measured, records, period);
                 at = end;
                 continue;
             }
-            net_corrections(&mut counters[at..end]);
+            if is_additive {
+                net_corrections(&mut counters[at..end]);
+            }
             vec![(sku, 0..end - at)]
         };
-        for (sku, part) in parts {
-            let part = at + part.start..at + part.end;
-            for (time, part) in by_days(counters, part, meter.bucket, &cuts(sku), &period) {
-                // Parts of a whole that was summed.
-                let own = &counters[part.clone()];
-                let sum = own.iter().map(|counter| counter.value).sum();
-                let records = own.iter().fold(0, |sum: u64, counter| sum.saturating_add(counter.records));
-                let measured = MeasuredSeries::of(meter, (first.meter, &active), &period, own, (sum, part.start));
-                settle(sku, measured.unwrap_or_else(|(measured, _)| measured), records, time);
+        let measure = Measure { catalogue, cycle: period, counters };
+        let measured_in = |part: &Range<usize>| {
+            // Parts of a whole that was summed.
+            let (own, sum) =
+                (&counters[part.clone()], counters[part.clone()].iter().map(|counter| counter.value).sum());
+            MeasuredSeries::of(meter, (first.meter, &active), &period, own, (sum, part.start))
+                .unwrap_or_else(|(own, _)| own)
+        };
+        for (sku, whole) in parts {
+            let (whole, cuts) = (at + whole.start..at + whole.end, cuts(sku));
+            let running = (!is_additive && !cuts.is_empty()).then(|| measured_in(&whole));
+            for (time, part) in by_days(counters, whole, meter.bucket, &cuts, &period) {
+                let records =
+                    counters[part.clone()].iter().fold(0, |sum: u64, counter| sum.saturating_add(counter.records));
+                match &running {
+                    Some(whole) => settle(sku, measure.part(whole, part, time), records, time),
+                    None if part.is_empty() => {}
+                    None => settle(sku, measured_in(&part), records, time),
+                }
             }
         }
         at = end;
     }
-    Ok(RatingInput { used, selectors, unpriced })
+    Ok(RatingInput { used, unused_parts, selectors, unpriced })
 }
 
 /// The parts of a cycle between its `cuts`, each with those of some counters, in order of time, that begin in it.
@@ -212,9 +237,7 @@ fn by_days(
     let before =
         |at: Timestamp| some.start + counters[some.clone()].partition_point(|own| bucket.start(cycle, own.bucket) < at);
     let bounds = Vec::from_iter([cycle.from].into_iter().chain(cuts.iter().copied()).chain([cycle.until]));
-    let parts =
-        bounds.windows(2).map(|pair| (Period { from: pair[0], until: pair[1] }, before(pair[0])..before(pair[1])));
-    parts.filter(|(_, part)| !part.is_empty()).collect()
+    bounds.windows(2).map(|pair| (Period { from: pair[0], until: pair[1] }, before(pair[0])..before(pair[1]))).collect()
 }
 
 /// Takes corrections off what they correct, so that no part of a series is below zero.
@@ -317,7 +340,7 @@ impl<'a> RatingInput<'a> {
         'a: 'b,
     {
         let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
-        let RatingInput { used, selectors, unpriced } = self;
+        let RatingInput { used, unused_parts, selectors, unpriced } = self;
         let mut used: Vec<PricedSeries<'b>> = used;
         let subscribes = idle_series.iter().any(|extra| extra.reason == ChargeReason::Subscribed);
         let mut known = if subscribes { indexes(&used) } else { BTreeMap::new() };
@@ -370,6 +393,6 @@ impl<'a> RatingInput<'a> {
                 own.home = indexes.get(&(series, own.sku, group)).copied().unwrap_or(index);
             }
         }
-        RatingInput { used, selectors, unpriced }
+        RatingInput { used, unused_parts, selectors, unpriced }
     }
 }

@@ -4,7 +4,7 @@
 
 use ethnum::I256;
 
-use super::usage_stage::{ChargePart, Members, UsageStage, sum};
+use super::usage_stage::{ChargePart, Members, PricedSeries, UsageStage, sum};
 use crate::base::money::{Money, Quantity, RATE_SCALE, Rate};
 use crate::base::wide::{Rounding, divide, power_of_ten};
 use crate::billing::body::bill::Source;
@@ -60,6 +60,7 @@ impl UsageStage<'_> {
 
         // Each record first uses up the free allowance; its rest is priced within the limits per record.
         let mut left = Allowance { records: rule.free, amount: rule.free_amount.map(|amount| amount.0) };
+        self.take_earlier_records(&mut left);
         let mut sums = vec![Sum::default(); members.len()];
         // An amount in steps of 10^-12, in those of a product with a rate.
         let exact = |amount: Money| I256::from(amount.0) * I256::from(power_of_ten(RATE_SCALE));
@@ -108,5 +109,19 @@ impl UsageStage<'_> {
         sum(&brought).ok_or_else(overflow)?;
         let charged: Vec<i128> = sums.iter().map(|own| own.charged).collect();
         self.bound(price, pool, first, members, &brought, &charged)
+    }
+
+    /// Uses up the allowance that the records of earlier parts of the cycle have had under their own prices.
+    fn take_earlier_records(&self, left: &mut Allowance) {
+        let has_allowance = |used: &&PricedSeries<'_>| {
+            let rule = self.catalogue.price(self.catalogue.sku(used.sku).price).records.as_ref();
+            rule.is_some_and(|rule| rule.free.is_some() || rule.free_amount.is_some())
+        };
+        let earlier = self.progress.earlier.iter().map(|index| &self.used[*index]).filter(has_allowance);
+        let series = Vec::from_iter(earlier.map(|used| &used.measured));
+        for (_, _, position, value) in self.measure.observed_records(&series) {
+            let scale = self.catalogue.meter(series[position].meter).scale;
+            left.take(value.saturating_mul(power_of_ten(crate::base::money::SCALE - scale)));
+        }
     }
 }

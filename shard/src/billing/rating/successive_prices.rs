@@ -76,7 +76,10 @@ impl<'a> UsageStage<'a> {
         for part in parts {
             let (((price, _), keys, _), first) = (&pools[part.pool.position], self.charges.len());
             let before = Quantity(part.earlier(self, |index| paid[index]));
+            let looks_back = self.catalogue.price(*price).prorates || self.catalogue.price(*price).records.is_some();
+            let earlier = part.pool.series.iter().filter(|index| looks_back && self.used[**index].at < part.time.from);
             self.progress = Progress {
+                earlier: earlier.copied().collect(),
                 free_used: Quantity(part.earlier(self, |index| brought[index] - paid[index])),
                 before,
                 tier_cost: self.earlier_tier_cost(part, before),

@@ -2,13 +2,14 @@
 //! the cycle in which it was there (docs/pricing/rules/charge-models.md). What a slice costs is `apply_tiers.rs`'s and
 //! the ladder's own matter.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ethnum::I256;
 
 use super::usage_stage::{Members, UsageStage};
 use crate::base::money::{Money, Quantity, Rate, SCALE};
 use crate::base::wide::{Rounding, divide, power_of_ten};
+use crate::billing::body::bill::Source;
 use crate::pricing::catalogue::Price;
 use crate::pricing::document::Aggregation;
 use crate::pricing::document_price::TierBound;
@@ -55,7 +56,23 @@ impl UsageStage<'_> {
                 slice.amount = exact_cost(&price.ladder.tiers[slice.tier], own, length).unwrap_or(slice.amount);
             }
         }
+        self.deduct_earlier_parts(price, &mut slices);
         Some(slices)
+    }
+
+    /// A tier's flat fee is due once, and its cap holds for all parts of the cycle together.
+    fn deduct_earlier_parts(&self, price: &Price, slices: &mut [Slice]) {
+        let earlier = BTreeSet::from_iter(&self.progress.earlier);
+        for slice in slices.iter_mut().filter(|_| !earlier.is_empty()) {
+            let tier = &price.ladder.tiers[slice.tier];
+            let is_in_tier =
+                |source: &Source| matches!(source, Source::Price { tier: known, .. } if known.begin == tier.begin);
+            let charges =
+                self.charges.iter().filter(|charge| earlier.contains(&charge.item) && is_in_tier(&charge.source));
+            let cost = charges.fold(0, |sum, charge| charge.amount.abs().saturating_add(sum));
+            let amount = slice.amount.0 - tier.flat.0.min(cost);
+            slice.amount = Money(tier.cap.map_or(amount, |cap| amount.min(cap.0 - cost)).max(0));
+        }
     }
 
     /// The units that were added to a pool, each with the nanoseconds that it is there for, in order of time.
@@ -63,7 +80,11 @@ impl UsageStage<'_> {
         let mut additions: Vec<Addition> =
             members.iter().flat_map(|index| self.measure.additions(&self.used[*index].measured)).collect();
         additions.sort_by_key(|own| own.key);
-        additions.iter().map(|own| (own.units, own.time)).collect()
+
+        // The units of earlier parts have filled the first tiers.
+        let earlier =
+            self.progress.earlier.iter().flat_map(|index| self.measure.additions(&self.used[*index].measured));
+        earlier.map(|own| (own.units, 0)).chain(additions.iter().map(|own| (own.units, own.time))).collect()
     }
 
     /// The levels of a pool and for how many nanoseconds each lasted.

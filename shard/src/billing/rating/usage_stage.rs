@@ -146,6 +146,9 @@ pub struct ChargeContext<'a> {
     pub interim: bool,
     /// When series of prices whose limits are prorated are subscribed to, by their places.
     pub spans: &'a BTreeMap<usize, Vec<Span>>,
+    /// Parts of series that add nothing and are on no bill. Their earlier usage still counts towards a pool's peak or
+    /// its distinct values.
+    pub unused_parts: &'a [PricedSeries<'a>],
     /// For prices whose pools last one.
     pub year: PoolYear,
     pub ladders: YearLadders<'a>,
@@ -160,17 +163,6 @@ pub struct Draw<'a> {
     pub amount: Money,
 }
 
-/// Charges all series of a hierarchy's cycle. They are sorted by account, SKU id, then dimensions.
-pub fn charge<'a>(
-    catalogue: &'a Catalogue,
-    context: &ChargeContext<'a>,
-    used: &'a [PricedSeries<'a>],
-    selectors: &'a [TierSelector<'a>],
-    counters: &'a [Counter<'a>],
-) -> Result<UsageCharges<'a>, FoldError> {
-    charge_in(&mut StageMemory::default(), (catalogue, context), (used, selectors, counters))
-}
-
 /// The lists of the stage, kept between folds.
 #[derive(Default)]
 pub(in crate::billing) struct StageMemory {
@@ -183,7 +175,7 @@ pub(in crate::billing) struct StageMemory {
     pub old_pools: Vec<SharedPool>,
 }
 
-/// The same as [`charge`].
+/// Charges all series of a hierarchy's cycle. They are sorted by account, SKU id, then dimensions.
 pub(in crate::billing) fn charge_in<'a>(
     memory: &mut StageMemory,
     (catalogue, context): (&'a Catalogue, &ChargeContext<'a>),
@@ -280,9 +272,10 @@ impl<'a> UsageStage<'a> {
         let split = self.split_pools(&ladders);
         let is_split = |position: usize| split.binary_search_by_key(&position, |pool| pool.position).is_ok();
         let parts = self.pool_parts(&split, &ladders);
+        let unused = self.unused_parts_by_pool(&ladders);
         for (position, ((price, _), _, members)) in ladders.iter().enumerate() {
-            let price = catalogue.price(*price);
-            self.convert((price, price.round_units.filter(|_| !is_split(position))), members)?;
+            let (price, unused) = (catalogue.price(*price), unused.get(&position).map_or(&[][..], Vec::as_slice));
+            self.convert((price, price.round_units.filter(|_| !is_split(position))), (members, unused))?;
         }
         if !parts.is_empty() {
             self.round_parts(&parts)?;

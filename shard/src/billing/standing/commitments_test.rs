@@ -75,7 +75,7 @@ impl Customer {
         let counters = usage.iter().map(|(series, bucket, quantity)| {
             let meter = catalogue.meter_by_id(&series.service).unwrap();
             let value = quantity.0 / 10_i128.pow(12 - catalogue.meter(meter).scale);
-            Counter { series, meter, bucket: *bucket, value, records: 1, observations: &[] }
+            Counter { series, meter, bucket: *bucket, value, records: 1, observations: &[], days: &[] }
         });
         FoldInput {
             hierarchy,

@@ -27,6 +27,7 @@ use crate::pricing::order::{DEFAULT_ORDER, Stage, order_under};
 use crate::pricing::pool::{SplitBy, SplitKey};
 use crate::pricing::rounding::RoundingRule;
 use crate::pricing::selector::Pattern;
+use crate::usage::counter::SideCell;
 
 /// Only looked up, never iterated.
 type Lookup<K, V> = HashMap<K, V, FixedState>;
@@ -54,7 +55,16 @@ pub(crate) fn merge_accounts<'a>(
     let (accounts, mut position) = (input.hierarchy.accounts(), 0);
     let (mut by_address, mut by_value) = (Lookup::default(), Lookup::default());
     let (mut meters, mut positions, mut merged) = (BTreeMap::new(), Lookup::default(), Vec::<Counter<'a>>::new());
-    for counter in counters {
+
+    // The day logs of several accounts cannot be borrowed as one, so they are divided if the contract may need days.
+    let has_dates = input.contract.is_some_and(|contract| contract.plans().next().is_some())
+        || clauses(input).any(|clause| !clause.days.is_empty());
+    let divide = |month: Counter<'a>| {
+        let is_divided = has_dates && month.observations.is_empty() && !month.days.is_empty();
+        let day = move |(bucket, SideCell { value, records })| Counter { bucket, value, records, days: &[], ..month };
+        is_divided.then(|| month.by_day().map(day)).into_iter().flatten().chain((!is_divided).then_some(month))
+    };
+    for counter in counters.flat_map(divide) {
         // Counters mostly come in the order of the accounts, and share their dimensions in memory.
         let (account, dimensions) = (&counter.series.account, &counter.series.dimensions);
         let nearby = (position..accounts.len()).take(2).find(|at| accounts[*at].id == *account);
@@ -68,11 +78,13 @@ pub(crate) fn merge_accounts<'a>(
         let next = merged.len();
         let at = kind.map_or(next, |kind| *positions.entry((classes[position], kind, counter.bucket)).or_insert(next));
         match merged.get_mut(at) {
-            _ if kind.is_some() && counter.value < 0 => return None,
+            _ if kind.is_some() && (counter.value < 0 || has_dates && !counter.days.is_empty()) => return None,
             Some(sum) => {
                 (sum.value, sum.records) =
                     (sum.value.checked_add(counter.value)?, sum.records.checked_add(counter.records)?)
             }
+            // Pooled prices do not look at the records that corrections have cancelled.
+            None if kind.is_some() => merged.push(Counter { observations: &[], days: &[], ..counter }),
             None => merged.push(counter),
         }
     }
@@ -179,7 +191,8 @@ fn is_pooled(input: &FoldInput<'_>, index: MeterIndex) -> bool {
     let plans = catalogue.plans().filter(|_| has_plans);
     let of_plans = plans.flat_map(|plan| &plan.skus).filter(|(sku, _)| listed.contains(sku)).map(|(_, form)| form);
     matches!(meter.aggregation, Aggregation::Sum | Aggregation::Count)
-        && !(meter.is_signed || meter.keeps_records || meter.chooses_tiers)
+        && !(meter.is_signed || meter.keeps_records || meter.chooses_tiers || meter.is_rated_by_day)
+        && meter.price_days.is_empty()
         && listed.iter().chain(of_plans).all(is_sku_pooled)
 }
 

@@ -11,6 +11,7 @@ use crate::base::time::{Period, Timestamp};
 use crate::machine::invoicing::fold_source::{FoldCounter, FoldSource};
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{RootRow, SlotData, State, governing};
+use crate::usage::day_log::{self, SideCell, day_number};
 use crate::usage::series::SeriesKey;
 
 /// A round first tries to reserve this many times its own usage.
@@ -80,12 +81,13 @@ impl Headroom {
         if factor == 0 || usage.records() == 0 || source.counters.len() > COUNTERS_MAX {
             return None;
         }
-        let current = totals(source.counters.iter().cloned());
+        let today = source.hierarchy.calendar.local(rater.now);
+        let current = totals(source.counters.iter().cloned(), (source, today));
 
         // Earlier reserves stay, so that calls for different series do not take turns at rating.
         let earlier = previous.and_then(|previous| previous.rated.as_ref());
         let mut reserved = earlier.map(|rated| rated.reserved.clone()).unwrap_or_default();
-        for (key, mut counter) in totals(usage.counters(source)) {
+        for (key, mut counter) in totals(usage.counters(source), (source, today)) {
             let (value, records) = amounts(current.get(&key));
             counter.value = counter.value.checked_mul((1 + factor).into())?.checked_add(value)?;
             counter.records = counter.records * u64::from(1 + factor) + records;
@@ -104,7 +106,7 @@ impl Headroom {
             let terms = FoldSource { balances, drawn_later, year_terms, earlier, drawn, counters, ..source.clone() };
             RatedUsage { cycle: (terms, Vec::new()), counters: current, reserved }
         });
-        let valid = Period { from: source.hierarchy.calendar.local(rater.now), until: rater.entitlements.until };
+        let valid = Period { from: today, until: rater.entitlements.until };
         let factor = if rated.is_some() { factor } else { factor / RESERVE_DIVISOR };
         Some(Headroom { basis: basis.clone(), valid, factor, rated })
     }
@@ -131,17 +133,29 @@ impl Headroom {
         let Some(RatedUsage { cycle: (source, _), counters: rated, reserved }) = &self.rated else { return false };
         let (mut counters, series) = (pending.counters(source), data.series_of(&self.basis.row).into_iter());
         data.add_counters(series, (source.cycle, &source.catalogue), &mut counters);
-        totals(counters).iter().all(|(key, counter)| match reserved.get(key) {
+        totals(counters, (source, self.valid.from)).iter().all(|(key, counter)| match reserved.get(key) {
             Some(most) => (0..=most.value).contains(&counter.value) && counter.records <= most.records,
             None => rated.get(key) == Some(counter),
         })
     }
 }
 
-/// Adds up the counters of one series and bucket. Only sums can have several.
-fn totals(counters: impl IntoIterator<Item = FoldCounter>) -> Totals {
-    let mut totals = Totals::new();
-    for counter in counters {
+/// Adds up the counters of one series and bucket. Only sums can have several. The usage of a local day is kept apart
+/// from the rest of its month, because holds are for that day.
+fn totals(counters: impl IntoIterator<Item = FoldCounter>, (source, today): (&FoldSource, Timestamp)) -> Totals {
+    let (mut totals, today) = (Totals::new(), day_number(&source.hierarchy.calendar.period(source.cycle), today));
+    let divide = |mut month: FoldCounter| {
+        let is_sum = source.catalogue.meter(month.meter).aggregation.rules().is_additive;
+        let taken = is_sum.then(|| day_log::update(&mut month.days, today, |_| SideCell::default()));
+        let Some(SideCell { value, records }) = taken.filter(|taken| *taken != SideCell::default()) else {
+            return [Some(month), None];
+        };
+        let (series, (observations, days)) = (month.series.clone(), Default::default());
+        let day = FoldCounter { series, meter: month.meter, bucket: Some(today), value, records, observations, days };
+        (month.value, month.records) = (month.value - value, month.records - records);
+        [(!month.days.is_empty() || !month.observations.is_empty()).then_some(month), Some(day)]
+    };
+    for counter in counters.into_iter().flat_map(divide).flatten() {
         let (value, records) = (counter.value, counter.records);
         let add =
             |total: &mut FoldCounter| (total.value, total.records) = (total.value + value, total.records + records);

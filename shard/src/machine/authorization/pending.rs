@@ -8,8 +8,7 @@ use crate::base::id::AccountId;
 use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Timestamp};
 use crate::machine::invoicing::fold_source::{FoldCounter, FoldSource};
-use crate::machine::metering::counting::bucket_of;
-use crate::machine::query::View;
+use crate::machine::query::{Resolution, View};
 use crate::machine::state::SlotData;
 use crate::pricing::document_record::EachRecord;
 use crate::usage::series::SeriesKey;
@@ -51,10 +50,10 @@ impl HeldCounter {
         let (calendar, catalogue) = (&source.hierarchy.calendar, &source.catalogue);
         let local = Some(calendar.local(self.time)).filter(|local| calendar.cycle_of(*local) == source.cycle)?;
         let meter = source.hierarchy.account(&self.account).and(catalogue.meter_by_id(self.meter.as_str()))?;
-        let time = bucket_of(catalogue.meter(meter).bucket, local, calendar);
-        let bucket = self.size.map(|size| EachRecord::with_time(size, time.unwrap_or_default())).or(time);
+        let time = catalogue.meter(meter).bucket.number(&calendar.period(source.cycle), local);
+        let bucket = Some(self.size.map_or(time, |size| EachRecord::with_time(size, time)));
         let series = SeriesKey { account: self.account.clone(), dimensions: self.dimensions.clone() };
-        Some(FoldCounter { series, meter, bucket, value, records, observations: Vec::new() })
+        Some(FoldCounter { series, meter, bucket, value, records, observations: Vec::new(), days: Vec::new() })
     }
 }
 
@@ -94,7 +93,7 @@ impl View {
         if cycles.closing() != Some(source.cycle) || !cycles.late.contains_key(&source.cycle) {
             return Ok(Vec::new());
         }
-        let lines = self.usage(root, source.cycle)?.into_iter().filter(|line| line.late_value > 0);
+        let lines = self.usage_at(root, source.cycle, Resolution::Days)?.into_iter().filter(|line| line.late_value > 0);
         Ok(Vec::from_iter(lines.filter_map(|line| {
             let meter = catalogue.meter_by_id(line.meter.as_str())?;
             let is_sum =
@@ -107,6 +106,7 @@ impl View {
                 value,
                 records,
                 observations,
+                days: Vec::new(),
             })
         })))
     }

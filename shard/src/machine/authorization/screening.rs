@@ -14,7 +14,7 @@ use crate::base::time::{CycleId, MINUTE, SECOND, Timestamp};
 use crate::base::wide::power_of_ten;
 use crate::books::day::Day;
 use crate::books::payer::PackedPayer;
-use crate::machine::metering::counting::is_late;
+use crate::machine::metering::counting::{check_start, is_late};
 use crate::machine::metering::early_attributes::definition_of;
 use crate::machine::metering::record::content_hash;
 use crate::machine::metering::sealing::IdSearch;
@@ -204,7 +204,7 @@ impl<'s> Screener<'s> {
             let detail = format!("event '{id}' is dated in cycle {cycle}, which is closed; use the current time");
             return Err(Refusal::new(Reason::CycleClosed, detail));
         }
-        Ok(())
+        check_start(&self.live.data.roots[self.customer], *start)
     }
 
     /// The customer's catalogue in a cycle, or else its newest one.

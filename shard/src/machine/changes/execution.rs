@@ -11,6 +11,7 @@ use crate::base::work::{APPLY_STEPS_MAX, Work};
 use crate::books::notify::event::EventKind;
 use crate::books::payer::Purchase;
 use crate::contract::changes::request::{ChangeRequest, CustomerChange, SubscriptionRequest};
+use crate::contract::document::{ChangeDocument, SubscriptionDocument};
 use crate::contract::grant_request::{Benefit, GrantRequest};
 use crate::machine::command::{Done, Effect};
 use crate::machine::customers::catalogues::check_not_pending;
@@ -50,6 +51,13 @@ impl State {
             (reviser.revise(&Work::trusting(APPLY_STEPS_MAX))?, newest_catalogue(catalogue_of)?.currency)
         };
         let Some(effective) = revision.effective else { return Ok(Done::Unchanged) };
+        if let ChangeRequest::Subscription(
+            SubscriptionRequest::Start(SubscriptionDocument { plan: Some(_), .. })
+            | SubscriptionRequest::Change(_, ChangeDocument { plan: Some(_), .. }),
+        ) = &change.request
+        {
+            self.root_mut(root)?.0.data.check_plan_day(number, effective)?;
+        }
 
         // Nothing is rejected from here on.
         grant_event(change, &revision, currency).into_iter().for_each(|event| self.tell(root, event));

@@ -98,18 +98,12 @@ impl GrantDates<'_> {
         Some((first, self.end(calendar.start(first), *months)))
     }
 
-    /// The end of some months from a day. It is the end of its cycle if the usage of a meter cannot be split by day.
+    /// The end of some months from a day.
     fn end(&self, day: Timestamp, months: u32) -> CycleOrDay {
         let calendar = &self.hierarchy.calendar;
         let end = Anchor::of_calendar(calendar).months_after(day, months).min(calendar.start(CycleId::LAST));
         let cycle = calendar.cycle_of(end);
-        if calendar.start(cycle) == end {
-            CycleOrDay::Cycle(cycle)
-        } else if self.catalogue.meters().iter().all(|meter| meter.tells_days()) {
-            CycleOrDay::Day(end)
-        } else {
-            CycleOrDay::Cycle(cycle.next())
-        }
+        if calendar.start(cycle) == end { CycleOrDay::Cycle(cycle) } else { CycleOrDay::Day(end) }
     }
 
     /// `None` for invalid holdings, which the change is rejected for later.

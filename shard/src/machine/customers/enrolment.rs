@@ -22,6 +22,7 @@ use crate::contract::holdings::memo::Memo;
 use crate::contract::standard::StandardContract;
 use crate::contract::terms::Contract;
 use crate::machine::command::{Done, Enrolment};
+use crate::machine::metering::undated_usage::check_days;
 use crate::machine::record::customer::Customer;
 use crate::machine::record::root_row::{NO_DOCUMENT, RootRow};
 use crate::machine::record::template::Template;
@@ -92,6 +93,10 @@ impl State {
         let compiled = version.and_then(|version| self.compiled.get(&version.hash)).map(Arc::as_ref);
         let contract = checked(&standard, compiled, &row.hierarchy)?;
         let catalogue_of = |cycle| self.catalogue_of(catalogue, &anybody, cycle);
+        if !supports(self.machine, Feature::DayLogs) {
+            let version = Template::share(&standard, 0, AutomaticBills::default()).version(&anybody, *first, 1);
+            check_days(&version.document()?, (&catalogue_of, &row.hierarchy.calendar), (self.machine, None))?;
+        }
         contract.plans().try_for_each(|(_, plan)| check_offered(&plan.plan, *first, &catalogue_of))?;
         check_balances(&row, row.hierarchy.payers(), Some(&contract))?;
         Ok(Some(Template::share(&standard, contract.needed_stages(), AutomaticBills::of(&contract))))

@@ -18,7 +18,7 @@ use crate::base::id::{AccountId, CatalogueName};
 use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::rules::{Feature, Rules, supports};
-use crate::base::time::{CycleId, Period, Timestamp};
+use crate::base::time::{CycleId, DAY, Period, Timestamp};
 use crate::base::work::{APPLY_STEPS_MAX, Work};
 use crate::billing::invoicing::cycle::Cycles;
 use crate::contract::document::ContractDocument;
@@ -32,7 +32,7 @@ use crate::machine::state::{
 };
 use crate::placement::slot_of;
 use crate::pricing::catalogue::Catalogue;
-use crate::usage::counter::{Meta, lane_of};
+use crate::usage::counter::{Meta, SideCell};
 use crate::usage::series::{MEMBERS_PER_SLOT_MAX, NONE};
 
 impl State {
@@ -310,6 +310,7 @@ impl State {
         let work = Work::trusting(APPLY_STEPS_MAX);
         let contract = Contract::compile_within(&document, compiled.as_deref(), Some(&hierarchy), &work);
         let contract = contract.map_err(|problems| refusal_of(&problems))?;
+        self.check_clause_days(&document)?;
         let slot = self.slots[usize::from(slot_of(document.root.as_str()).0)].as_ref();
         let row = slot.expect("the customer was found in it").data.roots.row(number);
         if !is_amendment {
@@ -576,16 +577,19 @@ pub(in crate::machine) fn free_from(
         return None;
     }
     let cycles = data.roots[root].cycles();
-    let mut latest = held.map(|time| cycles.calendar.cycle_at(time));
+    let (calendar, has_days) = (&cycles.calendar, supports(machine, Feature::DayLogs));
+    let end_of_day = |local: Timestamp| Timestamp((local.0.div_euclid(DAY) + 1) * DAY);
+    let mut latest = held.map(|time| end_of_day(calendar.local(time)));
     for number in member.into_iter().flat_map(|member| data.series.series_of(member)) {
         // What is archived was counted before the open cycle.
-        latest = latest.max(Some(cycles.open.previous()));
+        latest = latest.max(Some(calendar.start(cycles.open)));
         for cycle in cycles.counting(stamp) {
-            let ordinal = cycle.ordinal();
-            let is_counted = data.counters.lanes[lane_of(ordinal)].read(number).1 > 0
-                || data.counters.buckets.of(number, ordinal).next().is_some();
-            latest = if is_counted { latest.max(Some(cycle)) } else { latest };
+            // A sum that corrections have reduced to zero does not count.
+            let is_used = |cell: &SideCell| !has_days || cell.value != 0 || data.meter_of(number).join().is_some();
+            let times = data.usage_times(number, (cycle.ordinal(), &calendar.period(cycle))).into_iter();
+            let ends = times.filter(|(_, cell)| is_used(cell)).map(|(time, _)| end_of_day(Timestamp(time.until.0 - 1)));
+            latest = latest.max(ends.max());
         }
     }
-    latest.map(|cycle| cycles.end(cycle))
+    latest.map(|end| if has_days { calendar.instant(end) } else { cycles.end(calendar.cycle_of(Timestamp(end.0 - 1))) })
 }

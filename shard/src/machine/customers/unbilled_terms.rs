@@ -1,15 +1,15 @@
 //! Rejects a contract version with terms that no bill would follow. These checks came with machine version 2.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::amendment::CatalogueOf;
 use super::versions::{cost_before, governing_before};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, Timestamp};
+use crate::base::time::CycleId;
 use crate::base::work::{APPLY_STEPS_MAX, Work};
 use crate::contract::subscription::{SubscribedItem, Subscription};
-use crate::contract::terms::{Clause, Contract, Mechanism};
+use crate::contract::terms::{Contract, Mechanism};
 use crate::machine::state::RootRow;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::document::Bucket;
@@ -23,7 +23,7 @@ pub(super) fn check_unbilled_terms(
 ) -> Result<(), Refusal> {
     let Some(newest) = catalogue_of(CycleId::LAST) else { return Ok(()) };
     let problem = backdated_subscription(row, contract, effective, &newest)
-        .or_else(|| clause_before_its_bucket(row, contract, effective, (&newest, catalogue_of)));
+        .or_else(|| clause_before_its_bucket(contract, effective, (&newest, catalogue_of)));
     problem.map_or(Ok(()), |detail| Err(Refusal::new(Reason::InvalidDocument, detail)))
 }
 
@@ -73,7 +73,6 @@ fn backdated_subscription(
 
 /// A contract is compiled against the newest catalogue, whose meters may be finer than those of its first cycles.
 fn clause_before_its_bucket(
-    row: &RootRow,
     contract: &Contract,
     effective: CycleId,
     (newest, catalogue_of): (&Catalogue, CatalogueOf<'_>),
@@ -81,31 +80,19 @@ fn clause_before_its_bucket(
     catalogue_of(effective).filter(|first| first.hash != newest.hash)?.meter_with_other_bucket(newest)?;
     let work = Work::trusting(APPLY_STEPS_MAX);
     contract.clauses.iter().find_map(|clause| {
-        let source = if let Mechanism::Waiver(own) = &clause.mechanism { Some(&own.source) } else { None };
-        needed_buckets(row, clause, effective).into_iter().find_map(|(cycle, needed)| {
-            let catalogue = catalogue_of(cycle)?;
-            let scopes = [&clause.scope].into_iter().chain(source.filter(|_| needed == Bucket::Hour));
-            let (meter, _) = scopes.flat_map(|scope| scope.reach(&catalogue, &work)).find(|(meter, sku)| {
-                meter.bucket < needed
-                    && newest.version_of(&meter.id).is_some_and(|later| later.bucket >= needed)
-                    && !clause.exclude.iter().any(|scope| scope.can_match(meter, sku, &work))
-            })?;
-            Some(format!(
-                "clause {} splits usage by day or hour in {cycle}, but meter {} gets its finer `bucket` only later; \
-                 start the clause in {} or later, or let it apply to whole cycles",
-                clause.id, meter.id, newest.effective
-            ))
-        })
+        let Mechanism::Waiver(waiver) = &clause.mechanism else { return None };
+        let cycle = waiver.hourly.then_some(clause.effective.max(effective))?;
+        let catalogue = catalogue_of(cycle)?;
+        let mut reached = [&clause.scope, &waiver.source].into_iter().flat_map(|scope| scope.reach(&catalogue, &work));
+        let (meter, _) = reached.find(|(meter, sku)| {
+            meter.bucket < Bucket::Hour
+                && newest.version_of(&meter.id).is_some_and(|later| later.bucket >= Bucket::Hour)
+                && !clause.exclude.iter().any(|scope| scope.can_match(meter, sku, &work))
+        })?;
+        Some(format!(
+            "clause {} splits usage by hour in {cycle}, but meter {} gets its finer `bucket` only later; start the \
+             clause in {} or later, or let it apply to whole cycles",
+            clause.id, meter.id, newest.effective
+        ))
     })
-}
-
-/// The cycles from `first` on in which a clause splits usage, each with the coarsest bucket that allows it.
-fn needed_buckets(row: &RootRow, clause: &Clause, first: CycleId) -> BTreeSet<(CycleId, Bucket)> {
-    let calendar = &row.hierarchy.calendar;
-    let days = clause.days.iter().flat_map(|span| [span.from, span.end()]);
-    let days = days.filter(|day| (calendar.start(first)..Timestamp::END).contains(day));
-    let days = days.filter(|day| calendar.start(calendar.cycle_of(*day)) != *day);
-    let is_hourly = matches!(&clause.mechanism, Mechanism::Waiver(own) if own.hourly);
-    let hours = is_hourly.then_some((clause.effective.max(first), Bucket::Hour));
-    days.map(|day| (calendar.cycle_of(day), Bucket::Day)).chain(hours).collect()
 }

@@ -52,6 +52,7 @@ pub(in crate::machine) fn cell_to_wire(bucket: Option<u16>, cell: &SideCell) -> 
         records: cell.records,
         number: 0,
         cycle: 0,
+        days: Vec::new(),
     }
 }
 

@@ -13,6 +13,7 @@ use super::wire_state;
 use super::wire_values::{account, cycle, file_from_wire, file_to_wire, period_from_wire, period_to_wire, slot, text};
 use crate::base::id::{AccountId, CatalogueName, ProducerId};
 use crate::base::packed::{Pack, Unpacker};
+use crate::base::time::Timestamp;
 use crate::books::storage::slot_books::SlotBooks;
 use crate::machine::authorization::holds::HoldTable;
 use crate::machine::customers::profile_table::ProfileTable;
@@ -21,7 +22,7 @@ use crate::machine::moves::transfer_table::Transfers;
 use crate::machine::numbering::register::NumberRegister;
 use crate::machine::pages::page_entry::PageEntry;
 use crate::machine::record::snapshot::{read_records, write_records};
-use crate::machine::state::{FrozenCounters, Home, LiveSlot, SlotData};
+use crate::machine::state::{FrozenCounters, Home, LiveSlot, SlotData, UndatedUsage};
 use crate::machine::v3;
 use crate::usage::counter::{LANES, Meta, SideCell, SideKey};
 use crate::usage::deduplication::{Deduplication, DepartedProducers};
@@ -57,6 +58,8 @@ fn write_slot(data: &SlotData, sink: &mut dyn FnMut(&wire_state::SlotPart)) {
         expired_ids: data.deduplication.recent.expired.map(mark_to_wire),
         packs_customers: v3::snapshot::packs(&data.roots),
         exact_ids_since: data.exact_ids_since,
+        undated_until: data.undated_usage.map_or(0, |undated| undated.until.0),
+        undated_customers: data.undated_usage.map_or(0, |undated| undated.customers),
         archive_rows: data.archive_rows,
         level_records_made: data.level_records().made(),
         ..wire_state::SlotPart::default()
@@ -98,16 +101,25 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
     });
 
     for (lane, cells) in data.counters.lanes.iter().enumerate() {
-        let mut before = 0;
+        let (mut before, mut log) = ([0; 2], Vec::new());
         in_parts(cells.counted(), put, |part, (number, value, records)| {
-            if part.cells.is_empty() {
-                packed(&mut part.cells).number(lane as u64);
-                before = 0;
+            cells.write_day_log(number, &mut log);
+            let (list, before) = if log.is_empty() {
+                (&mut part.cells, &mut before[0])
+            } else {
+                (&mut part.dated_cells, &mut before[1])
+            };
+            if list.is_empty() {
+                packed(list).number(lane as u64);
+                *before = 0;
             }
-            let packed = packed(&mut part.cells);
-            packed.number(number - std::mem::replace(&mut before, number));
+            let packed = packed(list);
+            packed.number(number - std::mem::replace(before, number));
             packed.signed(value);
             packed.number(records);
+            if !log.is_empty() {
+                packed.bytes(&log);
+            }
         });
     }
     let side = |(key, cell): (SideKey, SideCell)| wire_state::CounterCell {
@@ -264,6 +276,8 @@ pub(super) fn restore_slot(mut part: wire_state::SlotPart) -> Result<LiveSlot, S
         data.directory.put(&name, &account(&entry.root)?, &periods).map_err(text)?;
     }
     (data.exact_ids_since, data.archive_rows) = (part.exact_ids_since, part.archive_rows);
+    let undated = UndatedUsage { until: Timestamp(part.undated_until), customers: part.undated_customers };
+    data.undated_usage = (undated.customers > 0).then_some(undated);
     if !part.holds.is_empty() {
         data.holds = Some(Arc::new(HoldTable::read(&part.holds)?));
     }
@@ -386,7 +400,10 @@ fn restore_counters(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<
     let series = data.series.rows.len();
     let known =
         |number: u32| if (number as usize) < series { Ok(number) } else { Err("a counter refers to a missing series") };
-    for mut packed in part.cells.iter().map(|bytes| Unpacker(bytes)) {
+    let lists = [(&part.cells, false), (&part.dated_cells, true)];
+    for (mut packed, has_logs) in
+        lists.iter().flat_map(|(list, has_logs)| list.iter().map(|bytes| (Unpacker(bytes), *has_logs)))
+    {
         let (lane, table, mut number) = (packed.number::<usize>()?, &data.series, 0_u32);
         let lane = data.counters.lanes.get_mut(lane).ok_or_else(|| {
             format!(
@@ -398,6 +415,7 @@ fn restore_counters(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<
             number = known(number.saturating_add(packed.number()?))?;
             lane.cover(number, series, &|number| table.meta_of(number));
             lane.restore(number, packed.signed()?, packed.number()?);
+            lane.restore_days(number, if has_logs { packed.bytes()? } else { &[] });
         }
     }
 

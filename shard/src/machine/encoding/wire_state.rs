@@ -69,6 +69,9 @@ pub struct CounterCell {
     pub number: u32,
     #[prost(uint32, tag = "6")]
     pub cycle: u32,
+    /// The day log of a month.
+    #[prost(bytes = "vec", tag = "7")]
+    pub days: Vec<u8>,
 }
 
 /// What a snapshot says of the shard as a whole.
@@ -211,6 +214,13 @@ pub struct SlotPart {
     /// Replaces `roots`, `zones` and the rows of `plain` from machine version 4 on.
     #[prost(message, optional, tag = "57")]
     pub records: Option<super::wire_records::Records>,
+    /// As `cells`, with a day log behind each.
+    #[prost(bytes = "vec", repeated, tag = "58")]
+    pub dated_cells: Vec<Vec<u8>>,
+    #[prost(sint64, tag = "59")]
+    pub undated_until: i64,
+    #[prost(uint32, tag = "60")]
+    pub undated_customers: u32,
 }
 
 /// An entry that a meter keeps; 128-bit numbers are zigzag.

@@ -38,6 +38,7 @@ impl State {
             return Err(Refusal::new(Reason::InvalidValue, detail));
         }
         check_newer_fields(&document, self.machine)?;
+        self.check_clause_days(&document)?;
         check_not_pending(&self.pending, &before.hierarchy.catalogue, CycleId::LAST, self.stamp)?;
         before
             .hierarchy

@@ -79,9 +79,14 @@ impl SlotData {
         cycle: CycleId,
     ) -> impl Iterator<Item = wire_state::ArchivedSeries> + use<'a> {
         let counted = move |number| {
-            let cells = self.cells(number, cycle.ordinal()).collect();
-            let join = self.meter_of(number).join();
-            (cells, join.map_or_else(BTreeMap::new, |join| self.observations_of(number, cycle.ordinal(), join)))
+            let with_days = |(bucket, cell)| wire_state::CounterCell {
+                days: self.day_log(number, cycle.ordinal(), bucket),
+                ..snapshot_rows::cell_to_wire(bucket, &cell)
+            };
+            (
+                self.cells(number, cycle.ordinal()).map(with_days).collect(),
+                self.observations_of(number, cycle.ordinal()),
+            )
         };
         self.pack(self.series_of(row), counted)
     }
@@ -95,8 +100,12 @@ impl SlotData {
     pub(in crate::machine) fn late_of(&self, series: Vec<u32>, cycle: CycleId) -> Vec<wire_state::ArchivedSeries> {
         let ordinal = cycle.ordinal();
         let counted = move |number| {
-            let cells = self.counters.late.of(number, ordinal).map(|(key, cell)| (key.bucket, cell)).collect();
-            (cells, self.late_observations_of(number, cycle))
+            let cells = self
+                .counters
+                .late
+                .of(number, ordinal)
+                .map(|(key, cell)| snapshot_rows::cell_to_wire(key.bucket, &cell));
+            (cells.collect(), self.late_observations_of(number, cycle))
         };
         self.pack(series, counted).collect()
     }
@@ -121,12 +130,12 @@ impl SlotData {
         counted: C,
     ) -> impl Iterator<Item = wire_state::ArchivedSeries> + use<'a, C>
     where
-        C: Fn(u32) -> (Vec<(Option<u16>, SideCell)>, BTreeMap<i128, Observation>),
+        C: Fn(u32) -> (Vec<wire_state::CounterCell>, BTreeMap<i128, Observation>),
     {
         series.into_iter().filter_map(move |number| {
             let (cells, observations) = counted(number);
             let key = (!(cells.is_empty() && observations.is_empty())).then(|| self.series.key_of(number))?;
-            Some(pack(&key, self.meter_of(number).id.as_str(), &cells, &observations))
+            Some(pack(&key, self.meter_of(number).id.as_str(), cells, &observations))
         })
     }
 }
@@ -158,7 +167,7 @@ pub(in crate::machine) fn sort_series(series: &mut [wire_state::ArchivedSeries])
 fn pack(
     key: &SeriesKey,
     meter: &str,
-    cells: &[(Option<u16>, SideCell)],
+    cells: Vec<wire_state::CounterCell>,
     observations: &BTreeMap<i128, Observation>,
 ) -> wire_state::ArchivedSeries {
     let of = |at: &i128| ObservationKey { number: 0, cycle: 0, at: *at };
@@ -166,7 +175,7 @@ fn pack(
         account: key.account.to_string(),
         dimensions: Some(snapshot_rows::dimensions_to_wire(&key.dimensions)),
         meter: meter.to_owned(),
-        cells: cells.iter().map(|(bucket, cell)| snapshot_rows::cell_to_wire(*bucket, cell)).collect(),
+        cells,
         observations: observations
             .iter()
             .map(|(at, observation)| snapshot_rows::observation_to_wire(&of(at), observation))
@@ -180,6 +189,8 @@ struct ArchivedCounters {
     meter: MeterIndex,
     /// Sorted by bucket.
     cells: SmallVec<[(Option<u16>, SideCell); 1]>,
+    /// The day log of the cell without a bucket.
+    days: Vec<u8>,
     observations: BTreeMap<i128, Observation>,
     join: Join,
 }
@@ -195,10 +206,13 @@ fn unpack(series: &wire_state::ArchivedSeries, catalogue: &Catalogue) -> Result<
     let meter = catalogue.meter(index);
     let join = join_of(meter.aggregation, meter.level.records, meter.keeps_records).unwrap_or(Join::Add);
     let observations = joined(series.observations.iter().map(snapshot_rows::observation_from_wire), join);
-    let mut own = ArchivedCounters { key, meter: index, cells: SmallVec::new(), observations, join };
+    let mut own = ArchivedCounters { key, meter: index, cells: SmallVec::new(), days: Vec::new(), observations, join };
     for cell in &series.cells {
-        let (bucket, cell) = snapshot_rows::cell_from_wire(cell)?;
-        *own.cell(bucket) = cell;
+        let (bucket, total) = snapshot_rows::cell_from_wire(cell)?;
+        *own.cell(bucket) = total;
+        if bucket.is_none() {
+            own.days.clone_from(&cell.days);
+        }
     }
     Ok(own)
 }
@@ -236,15 +250,15 @@ impl ArchivedCounters {
     }
 
     fn add_to(self, counters: &mut Vec<FoldCounter>) {
-        let ArchivedCounters { key: series, meter, mut cells, observations, join } = self;
+        let ArchivedCounters { key: series, meter, mut cells, mut days, observations, join } = self;
         let mut observations: Vec<Entry> = entries_of(observations, join);
         if cells.is_empty() && !observations.is_empty() {
             // Meters that keep something alone have one counter a cycle, of nothing.
             cells.push((None, SideCell::default()));
         }
         for (bucket, SideCell { value, records }) in cells {
-            let observations = std::mem::take(&mut observations);
-            counters.push(FoldCounter { series: series.clone(), meter, bucket, value, records, observations });
+            let (observations, days) = (std::mem::take(&mut observations), std::mem::take(&mut days));
+            counters.push(FoldCounter { series: series.clone(), meter, bucket, value, records, observations, days });
         }
     }
 }
@@ -279,7 +293,11 @@ pub(in crate::machine) fn with_late(
     let mut whole = decode(bytes)?;
     let all = join_all(whole.series.iter().chain(late), catalogue)?;
     let series = all.iter().map(|series| {
-        pack(&series.key, catalogue.meter(series.meter).id.as_str(), &series.cells, &series.observations)
+        let cells = series.cells.iter().map(|(bucket, cell)| wire_state::CounterCell {
+            days: if bucket.is_none() { series.days.clone() } else { Vec::new() },
+            ..snapshot_rows::cell_to_wire(*bucket, cell)
+        });
+        pack(&series.key, catalogue.meter(series.meter).id.as_str(), cells.collect(), &series.observations)
     });
     whole.series = series.collect();
     Ok(whole)
@@ -288,6 +306,8 @@ pub(in crate::machine) fn with_late(
 fn join(series: &mut ArchivedCounters, late: ArchivedCounters, catalogue: &Catalogue) -> Result<(), String> {
     let is_peak = catalogue.meter(series.meter).aggregation == Aggregation::Maximum;
     for (bucket, own) in late.cells {
+        // A late total without a day must not be taken for a part of the day log.
+        let bucket = bucket.or((!series.days.is_empty()).then_some(0));
         let cell = series.cell(bucket);
         cell.records = cell.records.saturating_add(own.records);
         cell.value = match is_peak {

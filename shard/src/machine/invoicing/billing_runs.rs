@@ -14,6 +14,7 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::{BillingRun, Phase};
 use crate::billing::invoicing::kind::{Cause, Kind};
+use crate::contract::document::ContractDocument;
 use crate::machine::command::{Done, Effect};
 use crate::machine::encoding::wire_state;
 use crate::machine::query::View;
@@ -32,6 +33,11 @@ impl State {
         cause: &Cause,
         effects: &mut Vec<Effect>,
     ) -> Result<Done, Refusal> {
+        if let Cause::Void(void) = cause
+            && let Some(Ok(document)) = void.contract.as_ref().map(|json| ContractDocument::from_json(json))
+        {
+            self.check_clause_days(&document)?;
+        }
         let (live, number) = self.root_mut(root)?;
         let mut row = live.data.roots.row(number).clone();
         let (catalogues, blobs) = (&*self.catalogues, &self.compiled);

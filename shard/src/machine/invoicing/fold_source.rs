@@ -42,12 +42,14 @@ pub struct FoldCounter {
     pub records: u64,
     /// What its meter keeps beside a sum, in order of what the entries are of.
     pub observations: Vec<Entry>,
+    /// See [`Counter::days`].
+    pub days: Vec<u8>,
 }
 
 impl FoldCounter {
     pub fn borrowed(&self) -> Counter<'_> {
-        let FoldCounter { series, meter, bucket, value, records, observations } = self;
-        Counter { series, meter: *meter, bucket: *bucket, value: *value, records: *records, observations }
+        let FoldCounter { series, meter, bucket, value, records, observations, days } = self;
+        Counter { series, meter: *meter, bucket: *bucket, value: *value, records: *records, observations, days }
     }
 }
 

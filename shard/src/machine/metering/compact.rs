@@ -86,9 +86,10 @@ fn renumbered(counters: &Counters, table: &SeriesTable, numbers: &[u32]) -> Coun
     let mut new = Counters::default();
     for (lane, old) in new.lanes.iter_mut().zip(&counters.lanes) {
         for (number, value, records) in old.counted() {
-            let number = numbers[number as usize];
+            let (log, number) = (old.day_log(number), numbers[number as usize]);
             lane.cover(number, table.rows.len(), &|number| table.meta_of(number));
             lane.restore(number, value, records);
+            lane.restore_days(number, &log);
         }
     }
     let side = |old: &SideTable| {

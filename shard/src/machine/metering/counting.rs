@@ -5,24 +5,25 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::counter_address::{CounterAddress, CounterChange, bucket_at};
 use super::early_attributes::{definition_of, dimensions_in_cycle};
 use super::record::{Record, check_kind, note};
 use super::seller_limits::Catalogues;
 use super::target::Target;
 use super::window::Window;
-use crate::base::calendar::Calendar;
 use crate::base::money::print_scaled;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::base::wide::power_of_ten;
 use crate::billing::invoicing::cycle::newest_counting;
 use crate::machine::moves::level_transfer::Level;
 use crate::machine::record::customer::Customer;
-use crate::machine::state::{LiveSlot, MeterRow, SlotData};
+use crate::machine::state::{LiveSlot, MeterRow};
 use crate::pricing::catalogue::counted_of;
 use crate::pricing::document::{Aggregation, Bucket, LevelRecords};
-use crate::pricing::spread::parts_by_bucket;
-use crate::usage::counter::{BUCKET_CELLS_MAX, CYCLES_AHEAD_MAX, LATE_CELLS_MAX, SideKey, add, lane_of, raise};
+use crate::pricing::spread::{Part, by_days, parts_by_bucket};
+use crate::usage::counter::{CYCLES_AHEAD_MAX, add, raise};
 use crate::usage::observation::{Join, OBSERVATIONS_MAX, ObservationKey};
 use crate::usage::record::check_times;
 use crate::usage::series::{Dimensions, dimensions_hash};
@@ -72,6 +73,7 @@ pub(super) fn count(
     let ordinal = local.cycle;
     let meter = &data.meters[usize::from(target.meter)];
     let late = is_late(&data.roots[root], ordinal, record.start, window.running)?;
+    check_started(&data.roots[root], record, window.machine)?;
     check_since(meter, ordinal)?;
     if late {
         catalogues.check_billable(&data.roots[root], ordinal, meter)?;
@@ -81,7 +83,8 @@ pub(super) fn count(
     let amount = record.amount.filter(|_| !meter.level.takes_shares());
     let counted = counted_of(meter.of_amount, meter.id.as_str(), record.quantity, amount)?;
     check_kind(meter, counted, record.corrects())?;
-    let noted = note(meter, &local, counted)?;
+    let period = calendar.period(calendar.cycle_of(local.start));
+    let noted = note(meter, &local, counted, supports(window.machine, Feature::DayLogs).then_some(&period))?;
     let quantity = match meter.aggregation {
         Aggregation::Sum | Aggregation::Percentile95 | Aggregation::Maximum => counted,
         Aggregation::Count if record.quantity < 0 => -power_of_ten(meter.scale),
@@ -89,19 +92,22 @@ pub(super) fn count(
         Aggregation::TimeWeighted if meter.level.records != LevelRecords::Level => record.quantity,
         Aggregation::Latest | Aggregation::Unique | Aggregation::TimeWeighted => 0,
     };
-    let bucket = bucket_of(meter.bucket_in(ordinal), local.start, calendar);
+    let bucket = bucket_at(meter.bucket_in(ordinal), (&period, local.start), window.machine);
     let (quantity, bucket) = match &meter.each_record {
         Some(rules) => (rules.counted(quantity), rules.bucket(counted, bucket)),
         None => (quantity, bucket),
     };
-    let address = CounterAddress { cycle: ordinal, bucket, late };
-    let old = address.read(data, target.number);
-    let sum = match meter.aggregation {
-        Aggregation::Maximum => raise(old.unwrap_or_default(), quantity, meter.ceiling)?,
-        _ => add(old.unwrap_or_default(), quantity, meter.ceiling)?,
+    let address = CounterAddress::of(data, (meter, target.number), (ordinal, bucket, late), window.machine);
+    let (old, of_bucket) = (address.total(data, target.number), || address.of_bucket(data, target.number));
+    let change = match meter.aggregation {
+        Aggregation::Maximum => CounterChange::Peak(raise(of_bucket().0, quantity, meter.ceiling)?),
+        _ => CounterChange::Total(add(old.unwrap_or_default(), quantity, meter.ceiling)?, true),
     };
+    if meter.is_signed {
+        add(of_bucket().0, quantity, meter.ceiling)?;
+    }
     if record.corrects() && !late {
-        check_taken(meter, old.unwrap_or_default(), quantity)?;
+        check_taken(meter, takeable(old, of_bucket()), quantity)?;
     }
 
     // Room for all of it.
@@ -138,7 +144,7 @@ pub(super) fn count(
     // From here on nothing is refused.
     let number = target.number_in(live, record.definition);
     let data = &mut live.data;
-    address.count(data, number, sum);
+    address.count(data, number, change);
     if let Some(additions) = additions {
         additions.push(Addition { series: number, cycle: ordinal, late, quantity });
     }
@@ -180,66 +186,31 @@ fn count_under(
     Ok(CountResult { series: record.target.number.unwrap_or(u32::MAX), ..counted })
 }
 
-/// Which counter of a series.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct CounterAddress {
-    /// Ordinal.
-    pub cycle: u32,
-    pub bucket: Option<u16>,
-    pub late: bool,
+/// The usage that a correction can take from a bucket, given the `total` of its counter.
+fn takeable(total: Option<i128>, (of_bucket, undated): (i128, i128)) -> i128 {
+    total.unwrap_or_default().min(of_bucket.saturating_add(undated))
 }
 
-impl CounterAddress {
-    fn key(&self, number: u32) -> SideKey {
-        SideKey { number, cycle: self.cycle, bucket: self.bucket }
+/// Rejects new usage from before the customer's first day.
+fn check_started(customer: &Customer, record: &Record<'_>, machine: u32) -> Result<(), Refusal> {
+    if record.corrects() || !supports(machine, Feature::DayLogs) {
+        return Ok(());
     }
-
-    /// What is counted there; `None` where no counter is.
-    pub fn read(&self, data: &SlotData, number: Option<u32>) -> Option<i128> {
-        let (number, counters) = (number?, &data.counters);
-        match (self.late, self.bucket) {
-            (true, _) => counters.late.get(&self.key(number)).map(|cell| cell.value),
-            (false, Some(_)) => counters.buckets.get(&self.key(number)).map(|cell| cell.value),
-            (false, None) => Some(counters.lanes[lane_of(self.cycle)].read(number).0),
-        }
-    }
-
-    /// Whether there is room for new counters like this one.
-    pub fn check_room(
-        &self,
-        data: &SlotData,
-        more: usize,
-        (meter, catalogues): (u16, &Catalogues<'_>),
-    ) -> Result<(), Refusal> {
-        let (table, max) = match (self.late, self.bucket) {
-            (true, _) if more > 0 => (&data.counters.late, LATE_CELLS_MAX),
-            (false, Some(_)) if more > 0 => (&data.counters.buckets, BUCKET_CELLS_MAX),
-            _ => return Ok(()),
-        };
-        catalogues.check_share(data, meter, "stored usage totals", (table.len() + more, max))?;
-        table.check_room(more, max)
-    }
-
-    /// Makes `sum` its value and counts one record more.
-    pub fn count(&self, data: &mut SlotData, number: u32, sum: i128) {
-        match (self.late, self.bucket) {
-            (true, _) => data.counters.late.count(self.key(number), sum),
-            (false, Some(_)) => data.counters.buckets.count(self.key(number), sum),
-            (false, None) => add_to_lane(data, number, self.cycle, sum),
-        }
-    }
+    check_start(customer, record.start)
 }
 
-/// Sets the sum of a month's cell that took in one more record.
-fn add_to_lane(data: &mut SlotData, series: u32, ordinal: u32, sum: i128) {
-    let lane = &mut data.counters.lanes[lane_of(ordinal)];
-    if lane.cell_mut(series).is_none() {
-        let (series_table, count) = (&data.series, data.series.rows.len());
-        lane.cover(series, count, &|number| series_table.meta_of(number));
+/// Rejects a usage time before the customer's first day.
+pub(in crate::machine) fn check_start(customer: &Customer, start: Timestamp) -> Result<(), Refusal> {
+    if customer.start_day() <= 1 || start >= customer.since() {
+        return Ok(());
     }
-    let cell = lane.cell_mut(series).expect("the cell's chunk was covered just before");
-    let is_first_or_carry = cell.count(sum);
-    lane.note_record(series, is_first_or_carry);
+    let detail = format!(
+        "the usage time {start} is before the start of customer '{}' on {}; check the time, or charge the earlier usage \
+         with a one-off invoice",
+        customer.name(),
+        customer.calendar().local(customer.since()).date()
+    );
+    Err(Refusal::new(Reason::TooEarly, detail))
 }
 
 /// A correction takes back at most what was counted. Of a closed cycle that is seen when the correction is billed.
@@ -311,17 +282,13 @@ pub(in crate::machine) fn is_late(
     Ok(ordinal < open)
 }
 
-/// Ordinal of the day or hour within the cycle, of a local time.
-pub(in crate::machine) fn bucket_of(bucket: Bucket, start: Timestamp, calendar: &Calendar) -> Option<u16> {
-    let length = bucket.length()?;
-    Some(((start.0 - calendar.start(calendar.cycle_of(start)).0) / length) as u16)
-}
-
 /// What is added to one counter.
 struct Share {
     target: Target,
     cycle: CycleId,
     quantity: i128,
+    /// A monthly counter has one record for all days of a spread record.
+    is_record: bool,
 }
 
 /// Counts a record from its start to `end`.
@@ -341,8 +308,18 @@ fn count_spread(
     let time = Period { from: record.start, until: end };
     let mut shares: BTreeMap<(u32, CounterAddress), Share> = BTreeMap::new();
     let calendar = live.data.roots[record.owner(live)?.root(&live.data)].calendar();
-    let bucket_at = |local| meter.bucket_at(local, calendar);
-    for part in parts_by_bucket(counted, &time, (&bucket_at, calendar), &moves(live, &record.target))? {
+    let (kind_at, moves) = (|local| meter.bucket_at(local, calendar), moves(live, &record.target));
+    let mut parts = parts_by_bucket(counted, &time, (&kind_at, calendar), &moves)?;
+    if supports(window.machine, Feature::DayLogs) {
+        let divide = |part: Part| {
+            let local = calendar.local(part.at).min(Timestamp(Timestamp::END.0 - 1));
+            let ends = moves.iter().copied().chain([calendar.instants(calendar.cycle_of(local)).until]);
+            let until = ends.filter(|at| *at > part.at).fold(end, Ord::min);
+            if kind_at(local) == Bucket::Month { by_days(part, until, calendar) } else { vec![part] }
+        };
+        parts = parts.into_iter().flat_map(divide).collect();
+    }
+    for part in parts {
         let target = record.target.at(live, record.definition, part.at);
         let target = target.map_err(|refusal| match refusal.reason {
             Reason::UnknownAccount if part.at > record.start => {
@@ -359,25 +336,34 @@ fn count_spread(
         let local = root.calendar().local(part.at).min(Timestamp(Timestamp::END.0 - 1));
         let cycle = root.calendar().cycle_of(local);
         let late = is_late(root, cycle.ordinal(), part.at, window.running)?;
+        check_started(root, &Record { start: part.at, ..*record }, window.machine)?;
         check_since(&meter, cycle.ordinal())?;
         if late {
             catalogues.check_billable(root, cycle.ordinal(), &meter)?;
         }
-        let bucket = bucket_of(meter.bucket_in(cycle.ordinal()), local, root.calendar());
-        let address = CounterAddress { cycle: cycle.ordinal(), bucket, late };
-        let share = shares.entry((target.member, address)).or_insert(Share { target, cycle, quantity: 0 });
+        let kind = meter.bucket_in(cycle.ordinal());
+        let place = (cycle.ordinal(), bucket_at(kind, (&root.calendar().period(cycle), local), window.machine), late);
+        let address = CounterAddress::of(&live.data, (&meter, target.number), place, window.machine);
+        let has_cycle =
+            |(member, known): &(u32, CounterAddress)| (*member, known.cycle) == (target.member, address.cycle);
+        let is_record = kind != Bucket::Month || !shares.keys().any(has_cycle);
+        let share = shares.entry((target.member, address)).or_insert(Share { target, cycle, quantity: 0, is_record });
         // Parts of one record, which fits.
         share.quantity += part.quantity;
     }
 
     // Whether each can take its share, so that nothing counts where not all does.
     let mut sums = Vec::with_capacity(shares.len());
-    let (mut late, mut buckets) = (0, 0);
-    for ((_, address), share) in &shares {
-        let old = address.read(&live.data, share.target.number);
-        sums.push(add(old.unwrap_or_default(), share.quantity, meter.ceiling)?);
+    let (mut late, mut buckets, mut lane) = (0, 0, None);
+    for ((member, address), share) in &shares {
+        let old = address.total(&live.data, share.target.number);
+        let earlier = lane.filter(|(cell, _)| address.is_in_lane() && *cell == (*member, address.cycle));
+        let before = earlier.map(|(_, sum)| sum).or(old);
+        let sum = add(before.unwrap_or_default(), share.quantity, meter.ceiling)?;
+        lane = Some(((*member, address.cycle), sum));
+        sums.push(sum);
         if record.corrects() && !address.late {
-            check_taken(&meter, old.unwrap_or_default(), share.quantity)?;
+            check_taken(&meter, takeable(before, address.of_bucket(&live.data, share.target.number)), share.quantity)?;
         }
         late += usize::from(old.is_none() && address.late);
         buckets += usize::from(old.is_none() && !address.late);
@@ -392,16 +378,18 @@ fn count_spread(
         if *member == record.target.member {
             series = number;
         }
-        address.count(&mut live.data, number, sum);
-        if let Some(additions) = &mut additions {
-            additions.push(Addition {
-                series: number,
-                cycle: address.cycle,
-                late: address.late,
-                quantity: share.quantity,
-            });
+        address.count(&mut live.data, number, CounterChange::Total(sum, share.is_record));
+        let CounterAddress { cycle, late, .. } = *address;
+        match (additions.as_mut(), share.is_record) {
+            (Some(additions), true) => {
+                additions.push(Addition { series: number, cycle, late, quantity: share.quantity })
+            }
+            (Some(additions), false) => {
+                additions.last_mut().into_iter().for_each(|last| last.quantity += share.quantity)
+            }
+            (None, _) => {}
         }
-        if address.late {
+        if late && share.is_record {
             live.note_late(share.target.root(&live.data), share.cycle, window.machine);
         }
     }

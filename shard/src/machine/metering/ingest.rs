@@ -20,6 +20,7 @@ use crate::machine::authorization::holds::UnheldRecords;
 use crate::machine::command::{BatchVerdict, Effect, NO_SERIES, SegmentVerdict, UsageNotes, Verdict, VerdictRange};
 use crate::machine::moves::transfer_table::Transfers;
 use crate::machine::state::{LiveSlot, SlotData, State};
+use crate::pricing::document::Bucket;
 use crate::usage::counter::{CYCLES_AHEAD_MAX, lane_of};
 use crate::usage::last_totals::not_supported_yet;
 use crate::usage::segment::{Batch, Mode, PROPERTIES_FORMAT, Reference, Segment};
@@ -397,10 +398,20 @@ impl<'a> SegmentCounter<'a> {
         };
         let meta = cell.meta;
         let meter = &data.meters[meta.meter()];
-        let ahead = ordinal.wrapping_sub(self.live.opens[meta.root()]);
-        let counts = ahead <= 1 || ahead <= CYCLES_AHEAD_MAX && ordinal <= self.window.running;
+        let (open, day) = (self.live.opens[meta.root()], self.window.day_of(start));
+        let ahead = ordinal.wrapping_sub(open.ordinal());
+        let counts = match ahead {
+            0 => day >= open.first_day(),
+            _ => ahead == 1 || ahead <= CYCLES_AHEAD_MAX && ordinal <= self.window.running,
+        };
+        let bucket = if meter.changes.is_empty() {
+            Some(meter.bucket)
+        } else {
+            meter.bucket_of_series(ordinal, &data.series, series)
+        };
+        // The first record of a daily meter finds out where its counters are.
         let is_plain =
-            if meter.changes.is_empty() { meter.is_plain() } else { meter.is_plain_in(ordinal, &data.series, series) };
+            meter.only_adds() && (bucket == Some(Bucket::Month) || bucket == Some(Bucket::Day) && cell.day() > 0);
         if !counts || meta.checked() || !is_plain || meter.is_signed || ordinal < meter.since || quantity < 0 {
             return false;
         }
@@ -410,8 +421,12 @@ impl<'a> SegmentCounter<'a> {
         let Some(sum) = cell.value().checked_add(quantity).filter(|sum| *sum <= meter.ceiling) else {
             return false;
         };
-        let is_first_or_carry = cell.count(sum);
-        lane.note_record(series, is_first_or_carry);
+        if cell.day() == day {
+            let is_first_or_carry = cell.count(sum);
+            lane.note_record(series, is_first_or_carry);
+        } else {
+            lane.count(series, day, sum, true);
+        }
         self.newest = self.newest.max(ordinal);
         true
     }

@@ -13,8 +13,9 @@ use crate::machine::encoding::wire_state::ArchivedSeries;
 use crate::machine::state::{LiveSlot, MeterRow};
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::document::Aggregation;
-use crate::usage::counter::{BUCKET_CELLS_MAX, SideCell, SideKey, add, lane_of};
-use crate::usage::observation::{AT_ONCE_MAX, Observation, ObservationKey};
+use crate::usage::counter::{BUCKET_CELLS_MAX, SideCell, SideKey, add};
+use crate::usage::day_log::{self, DAYS, is_log_of};
+use crate::usage::observation::{AT_ONCE_MAX, Join, Observation, ObservationKey, correction_key};
 use crate::usage::segment::Definition;
 use crate::usage::series::Dimensions;
 
@@ -25,6 +26,8 @@ struct CheckedSeries {
     target: Target,
     dimensions: Dimensions,
     cells: Cells,
+    /// The day log of a monthly total.
+    days: Vec<u8>,
     observations: Vec<(ObservationKey, Observation)>,
 }
 
@@ -83,7 +86,10 @@ fn check(
     let cells: Cells = series.cells.iter().map(cell_from_wire).collect::<Result<_, _>>().map_err(|_| other_meter())?;
     let observations: Vec<_> = series.observations.iter().map(observation_from_wire).collect();
     let period = data.roots[root].calendar().period(cycle);
+    let days = series.cells.first().map_or(Vec::new(), |cell| cell.days.clone());
+    let limits = (meter.aggregation == Aggregation::Maximum, meter.ceiling);
     let fits = meter.id.as_str() == id
+        && cells.first().is_none_or(|(_, total)| is_log_of(&days, *total, limits))
         && cells.is_sorted_by(|one, next| one.0 < next.0)
         && cells.iter().all(|own| is_cell_of(meter, own, ordinal, period.until.0 - period.from.0))
         && observations.iter().all(|(key, own)| is_observation_of(meter, key.at, own));
@@ -99,13 +105,13 @@ fn check(
         let why = "would replace usage that this cluster has counted; stop the producers and load an empty cluster";
         return Err(refusal(Reason::VersionConflict, why));
     }
-    Ok(CheckedSeries { target, dimensions, cells, observations })
+    Ok(CheckedSeries { target, dimensions, cells, days, observations })
 }
 
 /// Whether the meter could have counted such a cell in a cycle of this length.
 fn is_cell_of(meter: &MeterRow, (bucket, cell): &(Option<u16>, SideCell), ordinal: u32, length: i64) -> bool {
     let step = meter.bucket_in(ordinal).length();
-    let is_in_cycle = |time: u16| step.map_or(time == 0, |step| i64::from(time) * step < length);
+    let is_in_cycle = |time: u16| step.map_or(time <= 2 * DAYS, |step| i64::from(time) * step < length);
     let has_bucket = match meter.each_record.as_ref().filter(|rules| !rules.sizes.is_empty()) {
         Some(rules) => rules.size_of(*bucket).is_some_and(|(_, time)| is_in_cycle(time)),
         None => bucket.map_or(step.is_none(), |time| step.is_some() && is_in_cycle(time)),
@@ -116,14 +122,21 @@ fn is_cell_of(meter: &MeterRow, (bucket, cell): &(Option<u16>, SideCell), ordina
 fn is_observation_of(meter: &MeterRow, at: i128, own: &Observation) -> bool {
     let is_keyed_by_time = meter.aggregation != Aggregation::Unique && !meter.level.takes_shares();
     let values = own.more.iter().map(|(_, value)| *value).chain([own.value]);
+    let is_correction = meter.aggregation != Aggregation::TimeWeighted && at <= correction_key(None);
+    let has_log = meter.aggregation == Aggregation::Unique && !own.id.is_empty();
+    if is_correction {
+        return own.value < 0 && own.id.is_empty() && own.more.is_empty() && !meter.keeps_records;
+    }
     meter.join().is_some()
+        && (!has_log || day_log::entries(&own.id).all(|(_, total)| add(0, total.value, meter.ceiling).is_ok()))
         && own.more.len() < AT_ONCE_MAX
         && (!is_keyed_by_time || (0..i128::from(Timestamp::END.0)).contains(&at))
         && values.into_iter().all(|value| add(0, value, meter.ceiling).is_ok())
 }
 
 /// A carried level is replaced too, since an archive includes the level that its cycle began with.
-fn write(live: &mut LiveSlot, cycle: u32, CheckedSeries { target, dimensions, cells, observations }: CheckedSeries) {
+fn write(live: &mut LiveSlot, cycle: u32, series: CheckedSeries) {
+    let CheckedSeries { target, dimensions, cells, days, observations } = series;
     let number = target.number_in(live, Some(&definition_of(&dimensions)));
     let data = &mut live.data;
     data.counters.forget(number, cycle);
@@ -131,12 +144,12 @@ fn write(live: &mut LiveSlot, cycle: u32, CheckedSeries { target, dimensions, ce
         if bucket.is_some() {
             data.counters.buckets.restore(SideKey { number, cycle, bucket }, cell);
         } else {
-            let lane = &mut data.counters.lanes[lane_of(cycle)];
-            lane.cover(number, data.series.rows.len(), &|number| data.series.meta_of(number));
+            let lane = data.lane_with(number, cycle);
             lane.restore(number, cell.value, cell.records);
+            lane.restore_days(number, &days);
         }
     }
-    let Some(join) = data.meters[usize::from(target.meter)].join() else { return };
+    let join = data.meters[usize::from(target.meter)].join().unwrap_or(Join::Add);
     for (key, own) in observations {
         data.counters.observations.put(ObservationKey { number, cycle, at: key.at }, own, join);
     }

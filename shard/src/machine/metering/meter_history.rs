@@ -9,17 +9,18 @@ use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, CatalogueName, MeterId};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, Timestamp};
+use crate::base::time::{CycleId, DAY, Period, Timestamp};
 use crate::billing::invoicing::cycle::newest_counting;
 use crate::machine::query::View;
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{MeterRow, PendingCatalogue, SlotData, State, governing};
 use crate::placement::slot_of;
 use crate::pricing::catalogue::Catalogue;
-use crate::pricing::document::Bucket;
+use crate::pricing::document::{Aggregation, Bucket};
 use crate::pricing::document_record::EachRecord;
 use crate::pricing::meter_versions::MeterChange;
 use crate::usage::counter::{SideKey, lane_of};
+use crate::usage::day_log::DAYS;
 use crate::usage::series::SeriesTable;
 
 impl MeterRow {
@@ -49,14 +50,11 @@ impl MeterRow {
         self.changes_after(cycle).flat_map(|change| &change.added_attributes).any(|name| **name == *attribute)
     }
 
-    /// Whether a record of a series and a cycle is one addition to that series' monthly counter.
+    /// The bucket of a series in a cycle, unless the meter has one of the series' attributes only from a later cycle.
     #[inline(never)]
-    pub(super) fn is_plain_in(&self, cycle: u32, table: &SeriesTable, series: u32) -> bool {
-        let Some(next) = self.changes_after(cycle).next() else { return self.is_plain() };
+    pub(super) fn bucket_of_series(&self, cycle: u32, table: &SeriesTable, series: u32) -> Option<Bucket> {
         let dimensions = &table.metrics[table.rows[series as usize].metric as usize].dimensions;
-        next.bucket_before == Bucket::Month
-            && self.only_adds()
-            && !dimensions.attributes.iter().any(|(name, _)| self.gains_after(cycle, name))
+        (!dimensions.attributes.iter().any(|(name, _)| self.gains_after(cycle, name))).then(|| self.bucket_in(cycle))
     }
 }
 
@@ -201,16 +199,18 @@ impl SlotData {
     fn refine_counters(&mut self, series: u32, cycle: u32, finer: Bucket) {
         let meter = self.meter_of(series).clone();
         let Some(length) = finer.length().filter(|_| finer != meter.bucket) else { return };
-        let factor = (meter.bucket.length().unwrap_or(0) / length) as u16;
-        let cells = Vec::from_iter(self.cells(series, cycle));
+        let period = Period { from: Timestamp(0), until: Timestamp(i64::from(DAYS) * DAY) };
+        let cells = self.cells_by_day(series, cycle);
         self.counters.lanes[lane_of(cycle)].forget(series);
         self.counters.buckets.forget(series, cycle);
         for (bucket, cell) in cells {
-            let bucket = match meter.each_record.as_ref().and_then(|rules| rules.size_of(bucket)) {
-                Some((_, time)) => EachRecord::with_time(bucket.unwrap_or(0), time * factor),
-                None => bucket.unwrap_or(0) * factor,
-            };
-            self.counters.buckets.restore(SideKey { number: series, cycle, bucket: Some(bucket) }, cell);
+            let time = (meter.bucket.start(&period, meter.time_of(bucket)).0 / length) as u16;
+            let bucket = if meter.has_sizes() { EachRecord::with_time(bucket.unwrap_or(0), time) } else { time };
+            let key = SideKey { number: series, cycle, bucket: Some(bucket) };
+            let known = self.counters.buckets.get(&key).unwrap_or_default();
+            let cell =
+                if known.records > 0 { known.join(cell, meter.aggregation == Aggregation::Maximum) } else { cell };
+            self.counters.buckets.restore(key, cell);
         }
     }
 }

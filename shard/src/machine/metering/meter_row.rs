@@ -36,12 +36,6 @@ pub struct MeterRow {
 }
 
 impl MeterRow {
-    /// Whether a record is one add to a month's lot.
-    #[inline]
-    pub fn is_plain(&self) -> bool {
-        self.bucket == Bucket::Month && self.only_adds()
-    }
-
     /// Whether a record adds its quantity to a counter and does nothing else.
     #[inline]
     pub(in crate::machine) fn only_adds(&self) -> bool {
@@ -51,8 +45,16 @@ impl MeterRow {
     /// Whether a cycle's counter is a sum and a number of records, and nothing else.
     pub fn is_month_sum(&self) -> bool {
         let is_sum = matches!(self.aggregation, Aggregation::Sum | Aggregation::Count);
-        let has_sizes = self.each_record.as_ref().is_some_and(|own| !own.sizes.is_empty());
-        is_sum && self.bucket == Bucket::Month && !self.keeps_records && !has_sizes
+        is_sum && self.bucket == Bucket::Month && !self.keeps_records && !self.has_sizes()
+    }
+
+    pub fn has_sizes(&self) -> bool {
+        self.each_record.as_ref().is_some_and(|rules| !rules.sizes.is_empty())
+    }
+
+    /// A counter's bucket without its size.
+    pub fn time_of(&self, bucket: Option<u16>) -> Option<u16> {
+        EachRecord::time_of(self.each_record.as_deref(), bucket)
     }
 
     /// Whether it counts a level that a cycle goes on with where the one before ended.

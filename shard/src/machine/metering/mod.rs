@@ -4,6 +4,7 @@ mod archiving;
 mod by_id;
 mod by_number;
 pub(super) mod compact;
+mod counter_address;
 pub(super) mod counting;
 mod dry_run;
 pub(super) mod early_attributes;
@@ -25,6 +26,7 @@ mod restating;
 pub mod sealing;
 pub(super) mod seller_limits;
 pub(super) mod target;
+pub(super) mod undated_usage;
 mod window;
 
 #[cfg(test)]

@@ -5,11 +5,12 @@ use super::target::Target;
 use super::window::Window;
 use crate::base::calendar::Calendar;
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::Timestamp;
+use crate::base::time::{Period, Timestamp};
 use crate::machine::state::{LiveSlot, MeterRow};
 use crate::pricing::aggregation::{LOWER_THE_BILL, check_correction, why_no_corrections};
 use crate::pricing::document::{Aggregation, LevelRecords};
 use crate::usage::counter::add;
+use crate::usage::day_log::{self, SideCell, day_number};
 use crate::usage::observation::{Join, Observation, addition_key};
 use crate::usage::record::{check_sign, check_times};
 use crate::usage::segment::{Definition, Reference, Segment, signed};
@@ -163,20 +164,22 @@ pub(super) fn id_reused(meter: &MeterRow) -> Refusal {
     Refusal::new(Reason::IdReused, format!("{problem}; {advice}"))
 }
 
-/// What a record leaves beside a sum: what it is of, the entry, and how it joins others.
+/// What a record leaves beside a sum: what it is of, the entry, and how it joins others. `cycle` is its local cycle, if
+/// the shard keeps days.
 pub(super) fn note(
     meter: &MeterRow,
     record: &Record<'_>,
     counted: i128,
+    cycle: Option<&Period>,
 ) -> Result<Option<(i128, Observation, Join)>, Refusal> {
     let bounded = || add(0, record.quantity, meter.ceiling);
     let start = i128::from(record.start.0);
     Ok(match meter.aggregation {
-        // All records compete for one key, and the latest wins.
+        // The records that end on one day compete for one key, and the latest wins.
         Aggregation::Latest => {
             let end = record.end.unwrap_or(record.start).0;
             Some((
-                0,
+                cycle.map_or(0, |cycle| day_number(cycle, Timestamp(end)).into()),
                 Observation { value: bounded()?, end, id: record.name.to_bytes(), more: Vec::new() },
                 Join::Latest,
             ))
@@ -201,7 +204,11 @@ pub(super) fn note(
             let value = if record.corrects() { -1 } else { 1 };
             // The least of all numbers has no counterpart above zero.
             let what = add(0, record.quantity, i128::MAX)?.abs();
-            Some((what, Observation { value, ..Observation::default() }, Join::Add))
+            let mut log = Vec::new();
+            if let Some(cycle) = cycle {
+                day_log::update(&mut log, day_number(cycle, record.start), |_| SideCell { value, records: 0 });
+            }
+            Some((what, Observation { value, id: log.into(), ..Observation::default() }, Join::Add))
         }
 
         // The others need only their counters, unless the meter keeps records.

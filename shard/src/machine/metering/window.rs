@@ -1,7 +1,8 @@
 //! The calendar month of the latest time seen: times of a batch rarely leave it, and finding a month costs more than
 //! adding a record.
 
-use crate::base::time::Timestamp;
+use crate::base::rules::{Feature, supports};
+use crate::base::time::{DAY, Timestamp};
 
 /// The month of the latest record, and the running one.
 #[derive(Clone, Copy, Debug, Default)]
@@ -30,6 +31,14 @@ impl Window {
             self.turn(at);
         }
         self.ordinal
+    }
+
+    /// The day number of the latest instant that [`Window::ordinal_of`] was asked about, which must be in a cycle. It is
+    /// 0 if the machine keeps no days.
+    #[inline]
+    pub fn day_of(&self, at: Timestamp) -> u16 {
+        let day = (at.0.wrapping_sub(self.from) as u64 / DAY as u64) as u16;
+        if supports(self.machine, Feature::DayLogs) { day.wrapping_add(1) } else { 0 }
     }
 
     #[cold]

@@ -72,7 +72,7 @@ impl SlotData {
         for number in self.series.series_of(member) {
             let meter = self.meter_of(number);
             let Some(join) = meter.join().filter(|_| meter.is_carried()) else { continue };
-            let mut entries = self.observations_of(number, calendar.cycle_of(at).ordinal(), join);
+            let mut entries = self.observations_of(number, calendar.cycle_of(at).ordinal());
             entries.retain(|own, _| (i128::from(since.0)..i128::from(at.0)).contains(own));
             let Some((since, last)) = entries.last_key_value() else { continue };
             let name = last.id.clone();

@@ -308,7 +308,7 @@ impl State {
         }
         for (slot, mut live) in read {
             if supports(self.machine, Feature::OneClose) {
-                live.upgrade_customers(self.machine);
+                live.upgrade(self.machine, self.stamp);
             }
             self.slots[usize::from(slot)] = Some(live);
             self.adopt_ids(slot);

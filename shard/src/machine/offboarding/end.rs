@@ -134,7 +134,7 @@ fn earliest_end(data: &SlotData, row: &RootRow, now: Timestamp) -> (Timestamp, S
     billed.into_iter().chain(used).chain(held).fold(start, Ord::max)
 }
 
-/// The latest day of the open cycles that has usage. A monthly counter has no days, so it stands for its first.
+/// The latest day of the open cycles that has usage. Usage without a day stands for the first of its cycle.
 fn last_day_with_usage(data: &SlotData, row: &RootRow, now: Timestamp) -> Option<Day> {
     let mut latest = None;
     for cycle in row.cycles.counting(now) {
@@ -142,12 +142,9 @@ fn last_day_with_usage(data: &SlotData, row: &RootRow, now: Timestamp) -> Option
         for series in data.series.members_from(row.newest).flat_map(|member| data.series.series_of(member)) {
             // A sum that corrections have reduced to zero does not count.
             let meter = data.meter_of(series);
-            let cells = data.cells(series, cycle.ordinal());
-            for (bucket, _) in cells.filter(|(_, cell)| cell.value != 0 || meter.join().is_some()) {
-                let sized = meter.each_record.as_ref().and_then(|rules| rules.size_of(bucket));
-                latest = latest
-                    .max(Some(meter.bucket_in(cycle.ordinal()).start(&period, sized.map(|(_, time)| time).or(bucket))));
-            }
+            let times = data.usage_times(series, (cycle.ordinal(), &period)).into_iter();
+            let used = times.filter(|(_, cell)| cell.value != 0 || meter.join().is_some());
+            latest = latest.max(used.map(|(time, _)| time.from).max());
         }
     }
     latest.map(Day::of)

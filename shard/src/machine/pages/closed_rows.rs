@@ -125,7 +125,9 @@ impl ClosedRow<'_> {
         let (mut all, mut packed) = (Vec::new(), self.counters);
         let cell = |bucket: u32, packed: &mut Unpacker<'_>| -> Result<_, String> {
             let bucket = bucket.checked_sub(1).map(u16::try_from).transpose().map_err(text)?;
-            Ok(cell_to_wire(bucket, &SideCell { value: packed.signed()?, records: packed.number()? }))
+            let total = cell_to_wire(bucket, &SideCell { value: packed.signed()?, records: packed.number()? });
+            let days = if bucket.is_none() { packed.bytes()?.to_vec() } else { Vec::new() };
+            Ok(wire_state::CounterCell { days, ..total })
         };
         while !packed.is_empty() {
             let head: usize = packed.number()?;

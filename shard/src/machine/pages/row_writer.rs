@@ -1,7 +1,6 @@
 //! Writes the rows of closed cycles. A row is a customer's record of the cycle, the bodies of its closing bills and its
 //! counters, so that a reader computes nothing. `closed_rows.rs` reads them.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use foldhash::fast::FixedState;
@@ -19,7 +18,7 @@ use crate::machine::encoding::snapshot_rows::{dimensions_to_wire, observation_to
 use crate::machine::encoding::wire_pages::ClosedPage;
 use crate::machine::encoding::wire_state::Metric;
 use crate::machine::state::SlotData;
-use crate::usage::counter::SideCell;
+use crate::usage::counter::{SideCell, lane_of};
 use crate::usage::observation::ObservationKey;
 
 /// One customer's closed cycle.
@@ -47,12 +46,13 @@ pub(in crate::machine) struct RowWriter {
     /// Of the current row; kept for their memory.
     row: Vec<u8>,
     cells: Vec<(Option<u16>, SideCell)>,
+    days: Vec<u8>,
 }
 
 impl RowWriter {
     pub fn new(issued_at: Timestamp) -> RowWriter {
-        let (parts, rows, customers, metrics, row, cells) = Default::default();
-        RowWriter { issued_at, parts, rows, customers, metrics, row, cells }
+        let (parts, rows, customers, metrics, row, cells, days) = Default::default();
+        RowWriter { issued_at, parts, rows, customers, metrics, row, cells, days }
     }
 
     /// The cycle's counters must still be in `data`.
@@ -102,8 +102,7 @@ impl RowWriter {
         let (row, ordinal) = (&mut self.row, cycle.ordinal());
         self.cells.clear();
         data.cells(series, ordinal).for_each(|cell| self.cells.push(cell));
-        let join = data.meter_of(series).join();
-        let observations = join.map_or_else(BTreeMap::new, |join| data.observations_of(series, ordinal, join));
+        let observations = data.observations_of(series, ordinal);
         if self.cells.is_empty() && observations.is_empty() {
             return;
         }
@@ -114,10 +113,12 @@ impl RowWriter {
             self.parts
                 .add(&Metric { meter: meter.to_owned(), dimensions: dimensions_to_wire(dimensions) }.encode_to_vec())
         });
+        data.counters.lanes[lane_of(ordinal)].write_day_log(series, &mut self.days);
         if let ([(None, sum)], [], true) = (&self.cells[..], account, observations.is_empty()) {
             row.number(metric << 1);
             row.signed(sum.value);
-            return row.number(sum.records);
+            row.number(sum.records);
+            return row.bytes(&self.days);
         }
         row.number(metric << 1 | 1);
         row.bytes(account);
@@ -126,6 +127,9 @@ impl RowWriter {
             row.number(bucket.map_or(0, |bucket| u32::from(bucket) + 1));
             row.signed(cell.value);
             row.number(cell.records);
+            if bucket.is_none() {
+                row.bytes(&self.days);
+            }
         }
         row.number(observations.len() as u64);
         for (at, observation) in &observations {

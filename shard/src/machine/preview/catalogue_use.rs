@@ -18,16 +18,20 @@ pub struct CatalogueUse {
     pub closed_until: Timestamp,
     /// The latest day of the month on which a customer's cycles start.
     pub latest_billing_day: u8,
+    /// The latest day of an upgrade before which usage was counted without days, in its customer's local time.
+    pub undated_until: Timestamp,
 }
 
 impl CatalogueUse {
     /// A catalogue without customers.
-    pub const NONE: CatalogueUse = CatalogueUse { closed_until: Timestamp::FIRST, latest_billing_day: 1 };
+    pub const NONE: CatalogueUse =
+        CatalogueUse { closed_until: Timestamp::FIRST, latest_billing_day: 1, undated_until: Timestamp::FIRST };
 
     pub fn join(self, other: CatalogueUse) -> CatalogueUse {
         CatalogueUse {
             closed_until: self.closed_until.max(other.closed_until),
             latest_billing_day: self.latest_billing_day.max(other.latest_billing_day),
+            undated_until: self.undated_until.max(other.undated_until),
         }
     }
 
@@ -43,13 +47,15 @@ impl View {
     pub fn catalogue_use(&self, name: &CatalogueName) -> CatalogueUse {
         let customers = self.slots.values().flat_map(|data| {
             let number = data.catalogues.iter().position(|known| known == name);
-            data.roots.iter().filter(move |root| number == Some(root.catalogue().into()))
+            let roots = data.roots.numbered().filter(move |(_, root)| number == Some(root.catalogue().into()));
+            roots.map(|(number, root)| (root, data.upgrade_day(number)))
         });
-        customers.fold(CatalogueUse::NONE, |all, root| {
+        customers.fold(CatalogueUse::NONE, |all, (root, upgrade)| {
             let (calendar, open) = (root.calendar(), first_changeable(root));
             all.join(CatalogueUse {
                 closed_until: if root.first() < open { calendar.start(open) } else { Timestamp::FIRST },
                 latest_billing_day: if root.is_after_end(root.open()) { 1 } else { calendar.day() },
+                undated_until: upgrade.unwrap_or(Timestamp::FIRST),
             })
         })
     }
@@ -103,9 +109,9 @@ impl View {
                 let metric = data.series.rows[series as usize].metric;
                 let skus = skus_by_metric.entry(metric).or_insert_with(|| skus_of(data, metric, base));
                 for sku in skus.iter().filter(|sku| changed.contains(sku)).map(|sku| &base.sku(*sku).id) {
-                    let mut times = usage_times(data, series, cycle, root.calendar().start(cycle));
+                    let times = data.usage_times(series, (cycle.ordinal(), &root.calendar().period(cycle)));
                     if repriced.get(sku).is_none_or(|first| cycle < *first)
-                        && times.any(|at| !next.has_same_price(base, sku.as_str(), at))
+                        && times.iter().any(|(time, _)| !next.has_same_price(base, sku.as_str(), time.from))
                     {
                         repriced.insert(sku.clone(), cycle);
                     }
@@ -124,14 +130,4 @@ fn skus_of(data: &SlotData, metric: u32, catalogue: &Catalogue) -> Vec<SkuIndex>
         [] => catalogue.skus_by_hours(meter, &series.operation, &series.region, &series.attributes),
         _ => catalogue.skus_of(meter).to_vec(),
     }
-}
-
-/// The start of each bucket in which a series has usage.
-fn usage_times(data: &SlotData, series: u32, cycle: CycleId, start: Timestamp) -> impl Iterator<Item = Timestamp> {
-    let meter = data.meter_of(series);
-    let length = meter.bucket_in(cycle.ordinal()).length().unwrap_or(0);
-    data.cells(series, cycle.ordinal()).map(move |(bucket, _)| {
-        let by_size = meter.each_record.as_ref().and_then(|rules| rules.size_of(bucket));
-        Timestamp(start.0 + length * i64::from(by_size.map_or(bucket.unwrap_or(0), |(_, time)| time)))
-    })
 }

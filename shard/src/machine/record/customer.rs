@@ -15,13 +15,30 @@ use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::invoicing::cycle::Cycles;
 use crate::machine::customers::contract_version::{AutomaticBills, ContractVersion};
+use crate::usage::day_log::DAY_BITS;
 
 /// A larger row would take too long to encode after each change.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// In place of the ordinal of the open cycle of a customer that is halted or has a calendar of its own: no record of it
 /// is counted without all checks.
-const NO_CYCLE: u32 = u32::MAX / 4;
+const NO_CYCLE: u32 = u32::MAX >> (DAY_BITS + 1);
+
+/// The earliest time at which a customer's usage is on time: the ordinal of its open cycle, and a day number in it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::machine) struct OpenSince(u32);
+
+impl OpenSince {
+    #[inline]
+    pub fn ordinal(self) -> u32 {
+        self.0 >> DAY_BITS
+    }
+
+    #[inline]
+    pub fn first_day(self) -> u16 {
+        (self.0 % (1 << DAY_BITS)) as u16
+    }
+}
 
 #[cfg(test)]
 thread_local! {
@@ -246,7 +263,7 @@ impl Customer {
     /// When the customer began, as far as its documents say.
     pub fn since(&self) -> Timestamp {
         let (calendar, first) = (self.calendar(), self.first());
-        let day = start_of(first, self.read(|stored| stored.start_day, |row| row.start_day));
+        let day = start_of(first, self.start_day());
         calendar.instant(day.max(calendar.start(first)))
     }
 
@@ -372,10 +389,17 @@ impl Customer {
         self.decoded_row().is_some_and(RootRow::owes_shortfall)
     }
 
-    /// The ordinal that each of its records is compared with.
-    pub(in crate::machine) fn open_ordinal(&self) -> u32 {
+    /// The time that each of its records is compared with.
+    pub(in crate::machine) fn open_since(&self) -> OpenSince {
         let is_halted = self.decoded_row().is_some_and(|row| row.halted.is_some());
-        if is_halted || !self.calendar().is_default() { NO_CYCLE } else { self.open().ordinal() }
+        let ordinal = if is_halted || !self.calendar().is_default() { NO_CYCLE } else { self.open().ordinal() };
+        let day = if self.open() == self.first() && self.start_day() > 1 { self.start_day() } else { 0 };
+        OpenSince((ordinal << DAY_BITS) | (u32::from(day) % (1 << DAY_BITS)))
+    }
+
+    /// As [`RootRow::start_day`].
+    pub(in crate::machine) fn start_day(&self) -> u8 {
+        self.read(|stored| stored.start_day, |row| row.start_day)
     }
 
     pub fn check_not_halted(&self) -> Result<(), Refusal> {

@@ -104,7 +104,7 @@ impl RowWriter {
         let (row, ordinal) = (&mut self.row, plain.until.ordinal());
         self.cells.clear();
         data.cells(series, ordinal).for_each(|cell| self.cells.push(cell));
-        let observations = data.meter_of(series).join().map(|join| data.observations_of(series, ordinal, join));
+        let observations = data.meter_of(series).join().map(|_| data.observations_of(series, ordinal));
         let observations = observations.filter(|all| !all.is_empty());
         if self.cells.is_empty() && observations.is_none() {
             return;

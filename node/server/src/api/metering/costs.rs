@@ -6,6 +6,7 @@ use std::sync::Arc;
 use reckoner_sdk::proto::rpc::costs::Costs;
 use reckoner_sdk::proto::{Attribute, CostRow, QueryCostsReply, QueryCostsRequest};
 use reckoner_shard::base::money::{Money, print_scaled};
+use reckoner_shard::base::rules::Rules;
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::billing::costs::{Cost, CostKey, daily_costs};
 use reckoner_shard::billing::invoicing::difference::after;
@@ -70,7 +71,7 @@ fn report(source: &Source, is_final: bool, request: &QueryCostsRequest) -> Resul
 
     let (period, currency) = (fold.hierarchy.calendar.period(fold.cycle), fold.catalogue.currency);
     let meters = BTreeSet::from_iter(costs.keys().map(|key| key.meter.as_str()));
-    let lacks_days = |id: &&str| !meter_of(fold, id).is_some_and(Meter::tells_days);
+    let lacks_days = |id: &&str| !meter_of(fold, id).is_some_and(|meter| meter.splits_by_day(Rules::of(fold.machine)));
     let attributes = costs.keys().flat_map(|key| &key.series.attributes).map(|(name, _)| name);
     let attributes = BTreeSet::from_iter(attributes).into_iter().map(|name| format!("{ATTRIBUTE}{name}"));
     let has_value = |name: &&str| costs.keys().any(|key| !dimension(fold, name, key).is_empty());

@@ -17,13 +17,14 @@ use reckoner_shard::machine::invoicing::archive::read_archive;
 use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::invoicing::fold_source::FoldCounter;
 use reckoner_shard::machine::pages::issued_month::IssuedMonth;
-use reckoner_shard::machine::query::{UsageLine, View};
+use reckoner_shard::machine::query::{Resolution, UsageLine, View};
 use reckoner_shard::machine::record::customer::Customer;
 use reckoner_shard::machine::state::{Blobs, MeterRow};
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::{Aggregation, Bucket};
 use reckoner_shard::pricing::document_record::{EachRecord, with_size};
+use reckoner_shard::usage::counter::SideCell;
 use reckoner_shard::usage::series::SeriesKey;
 
 use crate::api::wire;
@@ -43,25 +44,28 @@ pub async fn get(context: &Arc<Context>, request: GetUsageRequest) -> Result<Get
         None => read.view.cycles(&root)?.default_cycle(),
     };
     let (view, account, hierarchy) = (read.view.clone(), request.account, read.view.hierarchy(&root)?);
-    let (counters, next_page_token) = with_lines(context, &read.view, root.clone(), cycle, move |lines| {
-        let is_left = |line: &&UsageLine| {
-            after.as_ref().is_none_or(|(series, bucket, _)| (&line.series, line.bucket) >= (series, *bucket))
-        };
-        let wanted =
-            lines.iter().filter(is_left).filter(|line| account.is_empty() || line.series.account.as_str() == account);
+    let (counters, next_page_token) =
+        with_lines(context, &read.view, root.clone(), (cycle, Resolution::Buckets), move |lines| {
+            let is_left = |line: &&UsageLine| {
+                after.as_ref().is_none_or(|(series, bucket, _)| (&line.series, line.bucket) >= (series, *bucket))
+            };
+            let wanted = lines
+                .iter()
+                .filter(is_left)
+                .filter(|line| account.is_empty() || line.series.account.as_str() == account);
 
-        // Only what is on the page is put into words: a customer may have a million counters.
-        let all = wanted.flat_map(|line| {
-            let meter = view.meter_row(&root, &line.meter);
-            counters_out(line, meter, cycle, &hierarchy.calendar).map(move |own| (line, own))
-        });
-        let key = |(line, counter): &(&UsageLine, UsageCounter)| (line.series.clone(), line.bucket, counter.late);
-        let mut page: Vec<_> = all.skip_while(|own| Some(key(own)) <= after).take(rows + 1).collect();
-        let next = if page.len() > rows { key_out(key(&page[rows - 1])) } else { String::new() };
-        page.truncate(rows);
-        (page.into_iter().map(|(_, counter)| counter).collect(), next)
-    })
-    .await?;
+            // Only what is on the page is put into words: a customer may have a million counters.
+            let all = wanted.flat_map(|line| {
+                let meter = view.meter_row(&root, &line.meter);
+                counters_out(line, meter, cycle, &hierarchy.calendar).map(move |own| (line, own))
+            });
+            let key = |(line, counter): &(&UsageLine, UsageCounter)| (line.series.clone(), line.bucket, counter.late);
+            let mut page: Vec<_> = all.skip_while(|own| Some(key(own)) <= after).take(rows + 1).collect();
+            let next = if page.len() > rows { key_out(key(&page[rows - 1])) } else { String::new() };
+            page.truncate(rows);
+            (page.into_iter().map(|(_, counter)| counter).collect(), next)
+        })
+        .await?;
     Ok(GetUsageReply {
         counters,
         next_page_token,
@@ -75,16 +79,16 @@ pub(super) async fn with_lines<T: Send + 'static>(
     context: &Arc<Context>,
     view: &Arc<View>,
     root: AccountId,
-    cycle: CycleId,
+    (cycle, resolution): (CycleId, Resolution),
     work: impl FnOnce(Vec<UsageLine>) -> T + Send + 'static,
 ) -> Result<T, ApiError> {
     let (view, archived) = (view.clone(), archive_of(context, view, &root, cycle).await?);
     let done = workers::run(context.workers.as_ref(), move || {
-        let mut lines = view.usage(&root, cycle)?;
+        let mut lines = view.usage_at(&root, cycle, resolution)?;
         if let Some((archives, catalogue)) = archived {
             for (at, bytes) in archives.iter().enumerate() {
                 let counters = read_archive(bytes, &catalogue).map_err(ApiError::unavailable)?;
-                put_back(&mut lines, counters, &catalogue, at > 0);
+                put_back(&mut lines, counters, (&catalogue, resolution), at > 0);
             }
         }
         Ok(work(lines))
@@ -103,8 +107,8 @@ pub(in crate::api) fn with_pages(
     if cycle < root.closing().unwrap_or(root.open()) {
         let (catalogue, [on_time, late]) =
             month.archived_counters(name, blobs).filter(|_| cycle < root.oldest_in_memory())?;
-        put_back(&mut lines, on_time, &catalogue, false);
-        put_back(&mut lines, late, &catalogue, true);
+        put_back(&mut lines, on_time, (&catalogue, Resolution::Buckets), false);
+        put_back(&mut lines, late, (&catalogue, Resolution::Buckets), true);
     }
     let out = |line| counters_out(line, view.meter_row(name, &line.meter), cycle, root.calendar());
     Some(lines.iter().flat_map(out).collect())
@@ -177,38 +181,44 @@ async fn archive_bytes(
 }
 
 /// Adds the counters of an archive to those that are known; both are sorted as a reader expects them.
-fn put_back(lines: &mut Vec<UsageLine>, counters: Vec<FoldCounter>, catalogue: &Catalogue, is_late: bool) {
-    let known = lines.len();
-    for counter in counters {
-        let meter = catalogue.meter(counter.meter);
-        let found =
-            lines[..known].binary_search_by(|line| (&line.series, line.bucket).cmp(&(&counter.series, counter.bucket)));
-        let at = found.unwrap_or_else(|_| {
+fn put_back(
+    lines: &mut Vec<UsageLine>,
+    counters: Vec<FoldCounter>,
+    (catalogue, resolution): (&Catalogue, Resolution),
+    is_late: bool,
+) {
+    for counter in &counters {
+        let (meter, mut counter) = (catalogue.meter(counter.meter), counter.borrowed());
+        if resolution == Resolution::Buckets {
+            counter.days = &[];
+        }
+        for (bucket, total) in counter.by_day() {
+            let [on_time, late] = if is_late { [SideCell::default(), total] } else { [total, SideCell::default()] };
             lines.push(UsageLine {
-                series: counter.series,
+                series: counter.series.clone(),
                 meter: meter.id.clone(),
                 scale: meter.scale,
-                bucket: counter.bucket,
-                value: 0,
-                records: 0,
-                late_value: 0,
-                late_records: 0,
+                bucket: resolution.listed((meter.bucket, meter.each_record.as_deref()), bucket),
+                value: on_time.value,
+                records: on_time.records,
+                late_value: late.value,
+                late_records: late.records,
             });
-            lines.len() - 1
-        });
-
-        let line = &mut lines[at];
-        if is_late {
-            line.late_records += counter.records;
-            line.late_value = match meter.aggregation {
-                Aggregation::Maximum => line.late_value.max(counter.value),
-                _ => line.late_value.saturating_add(counter.value),
-            };
-        } else {
-            (line.value, line.records) = (counter.value, counter.records);
         }
     }
+
     lines.sort_by(|one, other| (&one.series, one.bucket).cmp(&(&other.series, other.bucket)));
+    lines.dedup_by(|next, line| {
+        if (&next.series, next.bucket) != (&line.series, line.bucket) {
+            return false;
+        }
+        let meter = catalogue.meter_by_id(line.meter.as_str()).map(|index| catalogue.meter(index));
+        let is_peak = meter.is_some_and(|meter| meter.aggregation == Aggregation::Maximum);
+        let join = |one: i128, other: i128| if is_peak { one.max(other) } else { one.saturating_add(other) };
+        (line.value, line.late_value) = (join(line.value, next.value), join(line.late_value, next.late_value));
+        (line.records, line.late_records) = (line.records + next.records, line.late_records + next.late_records);
+        true
+    });
 }
 
 fn counters_out(

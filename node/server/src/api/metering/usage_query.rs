@@ -12,10 +12,11 @@ use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::money::print_scaled;
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::machine::query::{UsageLine, View};
+use reckoner_shard::base::time::{CycleId, DAY, Period, Timestamp};
+use reckoner_shard::machine::query::{Resolution, UsageLine, View};
 use reckoner_shard::pricing::catalogue::Meter;
 use reckoner_shard::pricing::document::{Aggregation, Bucket};
+use reckoner_shard::usage::day_log::is_dated;
 use reckoner_shard::usage::series::SeriesKey;
 
 use super::counters::{bucket_start, with_its_size, with_lines};
@@ -81,7 +82,10 @@ pub async fn query(context: &Arc<Context>, request: QueryUsageRequest) -> Result
     for cycle in (first..=last).filter_map(CycleId::from_ordinal) {
         let (own, bucket) = (query.clone(), bucket_in(cycle));
         let add = move |lines: Vec<UsageLine>| own.add(sums, cycle, bucket, &lines);
-        sums = with_lines(context, &read.view, root.clone(), cycle, add).await?;
+        let (period, mut bounds) = (query.hierarchy.calendar.instants(cycle), query.bounds.iter().map(instant));
+        let is_divided = bounds.any(|bound| period.from < bound && bound < period.until);
+        let resolution = if is_divided { Resolution::Days } else { Resolution::Buckets };
+        sums = with_lines(context, &read.view, root.clone(), (cycle, resolution), add).await??;
         if sums.len() * (query.bounds.len() - 1) > ROWS_MAX {
             return Err(ApiError::invalid(format!(
                 "the result has more than {ROWS_MAX} rows; request fewer groups or time windows"
@@ -98,11 +102,14 @@ pub async fn query(context: &Arc<Context>, request: QueryUsageRequest) -> Result
 }
 
 impl Query {
-    fn add(&self, mut sums: Sums, cycle: CycleId, bucket: Bucket, lines: &[UsageLine]) -> Sums {
+    fn add(&self, mut sums: Sums, cycle: CycleId, bucket: Bucket, lines: &[UsageLine]) -> Result<Sums, ApiError> {
         let time = instant(&self.bounds[0]).0..instant(&self.bounds[self.bounds.len() - 1]).0;
         for line in lines.iter().filter(|line| line.meter == self.meter.id) {
             let line = &*with_its_size(line, self.meter.each_record.as_deref());
             let start = bucket_start(&self.hierarchy.calendar, cycle, line.bucket, bucket).0;
+            if bucket == Bucket::Month && !line.bucket.is_some_and(is_dated) {
+                self.check_undated(&bucket.times(&self.hierarchy.calendar.period(cycle), line.bucket))?;
+            }
             let is_wanted =
                 |(name, values): (&String, &Vec<String>)| values.contains(&self.dimension(name, line, cycle));
             if !time.contains(&start) || !self.filters.iter().all(is_wanted) {
@@ -114,7 +121,21 @@ impl Query {
             sum.records += line.records + line.late_records;
             sum.late_records += line.late_records;
         }
-        sums
+        Ok(sums)
+    }
+
+    /// A window must not cut the local `times` of usage that was counted without days.
+    fn check_undated(&self, times: &Period) -> Result<(), ApiError> {
+        let local = |bound: &Zoned| self.hierarchy.calendar.local(instant(bound));
+        let cuts = |bound: &&Zoned| times.from < local(bound) && local(bound) < times.until;
+        self.bounds.iter().find(cuts).map_or(Ok(()), |bound| {
+            Err(ApiError::window_too_fine(format!(
+                "the usage of meter {} around {} was counted by an earlier release, which stored no days; request whole \
+                 billing cycles",
+                self.meter.id,
+                text(bound)
+            )))
+        })
     }
 
     /// As in a pool, the maximum of a group is the highest bucket of its series' sum.
@@ -244,13 +265,12 @@ fn bounds_of(request: &QueryUsageRequest, calendar: &Calendar, now: Timestamp) -
 /// A window must not cut a bucket. `bucket` is that of the meter's version at `bound`.
 fn check_bound(meter: &Meter, bucket: Bucket, calendar: &Calendar, bound: &Zoned) -> Result<(), ApiError> {
     let name = match bucket {
-        Bucket::Month => "month",
-        Bucket::Day => "day",
+        Bucket::Month | Bucket::Day => "day",
         Bucket::Hour => "hour",
         Bucket::FiveMinutes => "five-minute",
     };
     let at = calendar.local(instant(bound));
-    if bucket.length().map_or(at == calendar.start(calendar.cycle_of(at)), |length| at.0 % length == 0) {
+    if at.0 % bucket.length().unwrap_or(DAY) == 0 {
         return Ok(());
     }
     let (id, at, zone) = (&meter.id, text(bound), calendar.zone().unwrap_or("UTC"));

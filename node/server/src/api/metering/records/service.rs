@@ -14,7 +14,7 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::body::bill::{BillBody, bill_number};
 use reckoner_shard::billing::invoicing::cycle::Status as CycleStatus;
 use reckoner_shard::billing::invoicing::kind::Kind;
-use reckoner_shard::machine::query::{UsageLine, View};
+use reckoner_shard::machine::query::{Resolution, UsageLine, View};
 use reckoner_shard::placement::slot_of;
 use tonic::{Request, Response, Status};
 
@@ -328,7 +328,7 @@ impl Query<'_> {
                 }
                 sums
             };
-            sums = with_lines(self.context, &self.view, self.root.clone(), *cycle, add).await?;
+            sums = with_lines(self.context, &self.view, self.root.clone(), (*cycle, Resolution::Buckets), add).await?;
         }
         Ok(sums)
     }

@@ -1,0 +1,144 @@
+//! Handles the usage that machine version 3 counted without days. The upgrade records the day up to which it happened,
+//! and no later change may divide the days before that one.
+
+use crate::base::calendar::Calendar;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
+use crate::base::time::{CycleId, DAY, Timestamp};
+use crate::base::work::{APPLY_STEPS_MAX, Work};
+use crate::contract::document::ContractDocument;
+use crate::contract::terms::Contract;
+use crate::machine::customers::amendment::{CatalogueOf, needs_upgrade};
+use crate::machine::state::{LiveSlot, SlotData, State, UndatedUsage};
+use crate::placement::slot_of;
+use crate::pricing::document::Bucket;
+use crate::pricing::document_record::EachRecord;
+use crate::usage::counter::{CYCLES_AHEAD_MAX, SideKey, lane_of};
+use crate::usage::day_log::{DAYS, day_number};
+
+impl LiveSlot {
+    /// Brings a slot to the form of a machine version.
+    pub(in crate::machine) fn upgrade(&mut self, machine: u32, now: Timestamp) {
+        if self.data.roots.cohorts.is_some() && supports(machine, Feature::DayLogs) && !self.data.series.rows.is_empty()
+        {
+            self.thaw();
+            self.data.undated_usage = Some(UndatedUsage { until: now, customers: self.data.roots.len() as u32 });
+            (0..self.data.series.rows.len() as u32).for_each(|series| self.data.mark_undated(series, now));
+        }
+        self.upgrade_customers(machine);
+    }
+}
+
+impl SlotData {
+    /// Notes that a series' usage in the running cycle happened by today. That of other cycles can be of any day.
+    fn mark_undated(&mut self, number: u32, now: Timestamp) {
+        let customer = &self.roots[self.series.meta_of(number).root() as u32];
+        let local = customer.calendar().local(now).clamp(Timestamp::FIRST, Timestamp(Timestamp::END.0 - 1));
+        let cycle = customer.calendar().cycle_of(local);
+        let (ordinal, day) = (cycle.ordinal(), DAYS + day_number(&customer.calendar().period(cycle), local));
+        let is_counting = (customer.open().ordinal()..=customer.open().ordinal() + CYCLES_AHEAD_MAX).contains(&ordinal);
+        if !is_counting || self.meter_of(number).bucket_in(ordinal) != Bucket::Month {
+            return;
+        }
+        let counters = &mut self.counters;
+        if counters.lanes[lane_of(ordinal)].read(number).1 > 0 {
+            counters.lanes[lane_of(ordinal)].date(number, day);
+        }
+        let sizes = Vec::from_iter(counters.buckets.of(number, ordinal));
+        counters.buckets.forget(number, ordinal);
+        for (key, cell) in sizes {
+            let bucket = key.bucket.map(|size| EachRecord::with_time(size, day));
+            counters.buckets.restore(SideKey { bucket, ..key }, cell);
+        }
+    }
+
+    /// The local day of the upgrade, if a customer may have usage from before it.
+    pub(in crate::machine) fn upgrade_day(&self, customer: u32) -> Option<Timestamp> {
+        let undated = self.undated_usage.filter(|undated| customer < undated.customers)?;
+        let root = Some(&self.roots[customer]).filter(|root| root.series() > 0)?;
+        Some(Timestamp(root.calendar().local(undated.until).0.div_euclid(DAY) * DAY))
+    }
+
+    /// Rejects a change of plans from a local `day` that would divide usage without days.
+    pub(in crate::machine) fn check_plan_day(&self, customer: u32, day: Timestamp) -> Result<(), Refusal> {
+        let Some(upgrade) = self.upgrade_day(customer).filter(|upgrade| day < *upgrade) else { return Ok(()) };
+        let (root, cycle) = (&self.roots[customer], self.roots[customer].calendar().cycle_of(day));
+        let (period, members) = (root.calendar().period(cycle), self.series.members_from(root.newest()));
+        let is_divided = |series: &u32| {
+            let times = self.usage_times(*series, (cycle.ordinal(), &period));
+            times.iter().any(|(time, _)| time.from < day && day.0 + DAY < time.until.0)
+        };
+        let Some(series) = members.flat_map(|member| self.series.series_of(member)).find(is_divided) else {
+            return Ok(());
+        };
+        Err(no_days("the plan cannot change", (day, upgrade), self.meter_of(series).id.as_str()))
+    }
+}
+
+impl State {
+    /// Rejects a customer's contract if a clause starts or ends within usage that has no days.
+    pub(in crate::machine) fn check_clause_days(&self, document: &ContractDocument) -> Result<(), Refusal> {
+        let data = self.slots[usize::from(slot_of(document.root.as_str()).0)].as_ref().map(|live| &live.data);
+        let Some((data, number)) = data.and_then(|data| Some((data, data.roots.number_of(&document.root)?))) else {
+            return Ok(());
+        };
+        let (customer, upgrade) = (&data.roots[number], data.upgrade_day(number));
+        let catalogue_of = |cycle| self.catalogue_of(&customer.settings().catalogue, &document.root, cycle);
+        check_days(document, (&catalogue_of, customer.calendar()), (self.machine, upgrade))
+    }
+}
+
+/// The same for a customer whose usage has days from the `upgrade` on, or has always had them.
+pub(in crate::machine) fn check_days(
+    document: &ContractDocument,
+    (catalogue_of, calendar): (CatalogueOf<'_>, &Calendar),
+    (machine, upgrade): (u32, Option<Timestamp>),
+) -> Result<(), Refusal> {
+    let Some(upgrade) = upgrade.or((!supports(machine, Feature::DayLogs)).then_some(Timestamp::END)) else {
+        return Ok(());
+    };
+    let divides =
+        |day: &Timestamp| (Timestamp::FIRST..upgrade).contains(day) && calendar.start(calendar.cycle_of(*day)) != *day;
+    let mut dates = document.clauses.iter().flat_map(|clause| [clause.heading().effective, clause.heading().until]);
+    if !dates.any(|date| date.and_then(|date| date.day()).as_ref().is_some_and(divides)) {
+        return Ok(());
+    }
+
+    // A contract that cannot be read is rejected for that.
+    let (Ok(contract), work) = (Contract::read(document), Work::trusting(APPLY_STEPS_MAX)) else { return Ok(()) };
+    for clause in contract.clauses.iter().filter(|clause| document.grants.duration(clause.id.as_str()).is_none()) {
+        let days = clause.days.iter().flat_map(|span| [span.from, span.end()]);
+        let Some((day, cycle)) = days.filter(divides).map(|day| (day, calendar.cycle_of(day))).min() else { continue };
+
+        // The meters of the day's own cycle can be coarser than the newest ones.
+        let catalogues = [cycle.max(document.effective), CycleId::LAST].map(catalogue_of);
+        let mut skus = catalogues.iter().flatten().flat_map(|catalogue| {
+            clause.scope.reach(catalogue, &work).filter(|(_, sku)| catalogue.sku_by_id(sku.id.as_str()).is_some())
+        });
+        let undated = skus.find(|(meter, sku)| {
+            let is_left_out = || clause.exclude.iter().any(|scope| scope.can_match(meter, sku, &work));
+            !meter.has_daily_sums() && !is_left_out()
+        });
+        match undated {
+            Some(_) if !supports(machine, Feature::DayLogs) => return Err(needs_upgrade()),
+            Some((meter, _)) => {
+                return Err(no_days(
+                    &format!("clause {} cannot start or end", clause.id),
+                    (day, upgrade),
+                    meter.id.as_str(),
+                ));
+            }
+            None => {}
+        }
+    }
+    Ok(())
+}
+
+fn no_days(problem: &str, (day, upgrade): (Timestamp, Timestamp), meter: &str) -> Refusal {
+    let (day, upgrade) = (day.date(), upgrade.date());
+    let detail = format!(
+        "{problem} on {day}, because the usage of meter {meter} was counted without days until the upgrade on \
+         {upgrade}; use {upgrade} or a later day, or the first day of a cycle"
+    );
+    Refusal::new(Reason::EffectiveTooEarly, detail)
+}

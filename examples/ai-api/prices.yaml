@@ -8,18 +8,17 @@ issuer:
   country: US
   payment_days: 0
   layout: compact
-# Each customer's month starts on its sign-up day, and a plan's fee is charged on the day it is due.
 # Bought credits pay for tokens, and the card pays for the plan.
-sign_up: { day: start, at_once: true, prepaid_services: [llm] }
+sign_up: { prepaid_services: [llm] }
 self_service: { plans: [free, pro], cancel: true, credits: ["10", "50"], address: true }
 terms:
   - name: standard
     retry: [3d, 7d]
     steps: [{ id: reminded, after: 2d }, { id: suspended, after: 10d, deny: true }]
 meters:
-  - { id: input, service: llm, usage_type: input, scale: 0, bucket: day, attributes: [model, api_key] }
-  - { id: cached, service: llm, usage_type: cached, scale: 0, bucket: day, attributes: [model, api_key] }
-  - { id: output, service: llm, usage_type: output, scale: 0, bucket: day, attributes: [model, api_key] }
+  - { id: input, service: llm, usage_type: input, scale: 0, attributes: [model, api_key] }
+  - { id: cached, service: llm, usage_type: cached, scale: 0, attributes: [model, api_key] }
+  - { id: output, service: llm, usage_type: output, scale: 0, attributes: [model, api_key] }
 skus:
   - { id: small-input, match: { usage_type: input, attributes: { model: small } }, rate: "0.50", unit: 1M tokens, convert: { divide: "1000000" } }
   - { id: small-cached, match: { usage_type: cached, attributes: { model: small } }, rate: "0.05", unit: 1M tokens, convert: { divide: "1000000" } }

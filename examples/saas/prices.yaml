@@ -5,7 +5,7 @@ currency: USD
 effective: 2026-09
 issuer: { name: Example Software Inc., address: [1 Main Street, Springfield] }
 meters:
-  - { id: calls, service: api, usage_type: calls, bucket: day }
+  - { id: calls, service: api, usage_type: calls }
 skus:
   - { id: calls, match: { service: api }, unit: calls, rate: "0.01" }
 ---

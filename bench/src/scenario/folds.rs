@@ -66,6 +66,7 @@ fn measure(accounts: u32, meters: u32, hourly: bool) -> Result<FoldRun> {
             value: 1_000,
             records: 1,
             observations: &[],
+            days: &[],
         }));
     }
 

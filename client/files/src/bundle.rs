@@ -53,8 +53,8 @@ pub const FORMAT: u32 = FORMATS.newest;
 
 /// The kind of a bill, the time up to which fees and gauges count for it, and the machine version that rated it. One
 /// file can have bills of several versions: an interim bill, the close and a refund may each follow an upgrade.
-/// The last number is the version that applied its credit notes.
-type RunTerms = (Kind, Timestamp, u32, u32);
+/// The last pair is the version that applied its credit notes, and whether it absorbed them.
+type RunTerms = (Kind, Timestamp, u32, (u32, bool));
 
 /// Bills of a hierarchy's cycle with all that they are made of.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -251,7 +251,7 @@ impl Bundle {
     /// The bills that the counters make at once under given documents, by payer.
     pub fn fold(&self, documents: Documents<'_>) -> Result<Vec<BillBody>, Error> {
         let machine = self.latest(&self.bodies()?).map_or(MACHINE_VERSION, |(_, body)| body.machine);
-        self.bills(documents, (&[], &[]), (Kind::Correction, Timestamp(i64::MAX), machine, machine))
+        self.bills(documents, (&[], &[]), (Kind::Correction, Timestamp(i64::MAX), machine, (machine, false)))
     }
 
     /// The bills that the counters make beside earlier ones of the cycle, in place of some `voided` documents.
@@ -269,7 +269,7 @@ impl Bundle {
     fn source(
         &self,
         documents: Documents<'_>,
-        (kind, until, machine, credit_rules): RunTerms,
+        (kind, until, machine, (credit_rules, absorbs_credits)): RunTerms,
     ) -> Result<FoldSource, Error> {
         let catalogue = Catalogue::read(documents.catalogue).map_err(|problems| said("catalogue", &problems))?;
         // A clause may name what a later catalogue has dropped; it then finds nothing, as in the cluster.
@@ -303,6 +303,7 @@ impl Bundle {
             cycle: self.cycle,
             machine,
             credit_rules: Some(credit_rules),
+            absorbs_credits,
             version: CatalogueVersion {
                 version: 0,
                 hash: catalogue.hash,

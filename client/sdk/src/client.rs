@@ -302,7 +302,21 @@ impl Client {
     /// Bills what is known of a cycle and has no bill yet: an interim bill while the cycle counts, a correction where
     /// usage came late. Waits for it up to the deadline. Safe to repeat.
     pub async fn issue(&self, root: &AccountId, cycle: CycleId) -> Result<proto::CloseReply, Error> {
-        let request = proto::CloseRequest { customer: root.to_string(), cycle: cycle.to_string() };
+        self.issue_with(root, cycle, "").await
+    }
+
+    /// The same with the answer that a held correction waits for: `same` or `separate`.
+    pub async fn issue_with(
+        &self,
+        root: &AccountId,
+        cycle: CycleId,
+        credit_notes: &str,
+    ) -> Result<proto::CloseReply, Error> {
+        let request = proto::IssueRequest {
+            customer: root.to_string(),
+            cycle: cycle.to_string(),
+            credit_notes: credit_notes.to_owned(),
+        };
         self.ask(at(root), rpc::bills::ISSUE, request).await
     }
 

@@ -122,7 +122,7 @@ export class Reckoner {
     const connection = { transport: this.#settings.transport, producer: this.#producer, logger: this.#logger };
     if (this.#clockOffsetMs !== undefined) await this.now();
     const queue = (...record: RecordArguments): Promise<string> => this.recordOrWait(...record);
-    const hold = await authorize({ ...connection, queue }, { ...options, ...this.#withTime({ time: options.time }) });
+    const hold = await authorize({ ...connection, queue }, { ...options, ...this.#withTime({ id: options.id, time: options.time }) });
     return work ? workUnder(hold, work) : hold;
   }
 
@@ -231,6 +231,9 @@ export class Reckoner {
   }
 
   #withTime(options: RecordOptions = {}): RecordOptions {
+    if (options.id !== undefined && options.time === undefined) {
+      throw new TypeError("a record with an `id` needs its `time`, so that a retry is the same record; pass both or neither");
+    }
     if (this.#clockOffsetMs === undefined) return options;
     return { ...options, time: options.time ?? new Date(Date.now() + this.#clockOffsetMs) };
   }

@@ -103,7 +103,7 @@ export class Customer {
   }
 
   /**
-   * Subscribes to a plan. With `at_once`, fees in advance get a bill of their own. An add-on has an `id` of its own,
+   * Subscribes to a plan. `at_once: false` defers advance fees to the cycle's bill. An add-on has an `id` of its own,
    * and ends with the subscription that `parent` names.
    */
   subscribe(

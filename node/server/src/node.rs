@@ -36,6 +36,7 @@ use crate::drive::admin::audit_archive;
 use crate::drive::admin::clock_watch;
 use crate::drive::admin::disk_watch;
 use crate::drive::admin::document_sweep;
+use crate::drive::admin::id_filters;
 use crate::drive::admin::replica_manager;
 use crate::drive::admin::upgrade;
 use crate::drive::supervisor::{self, Supervisor};
@@ -210,6 +211,7 @@ impl Node {
         task::spawn(clock_watch::keep_asking(Arc::downgrade(&context)));
         task::spawn(disk_watch::watch(Arc::downgrade(&context)));
         task::spawn(document_sweep::keep_tidy(Arc::downgrade(&context)));
+        task::spawn(id_filters::keep_current(Arc::downgrade(&context)));
         crate::drive::admin::backup_schedule::start(&context).map_err(StartError::Actors)?;
         task::spawn(audit_archive::run(Arc::downgrade(&context)));
         crate::drive::archive::publisher::start(&context);
@@ -499,6 +501,7 @@ fn share(
         parsed_bills: Default::default(),
         headrooms: Default::default(),
         run_indexes: Default::default(),
+        run_filters: Default::default(),
         clock: environment.clock,
         test_clock: environment.test_clock,
         cluster_time: ClusterTime::new(environment.trusts_own_clock),

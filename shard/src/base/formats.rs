@@ -22,8 +22,8 @@ pub const USAGE_BATCH: FormatRange = FormatRange { oldest: 1, newest: 2 };
 /// Blocks of counted records that wait for the usage archive.
 pub(crate) const ARCHIVE_BLOCK: FormatRange = FormatRange { oldest: 1, newest: 1 };
 
-/// Runs of record ids on disk.
-pub const ID_RUN: FormatRange = FormatRange { oldest: 1, newest: 1 };
+/// Runs of record ids on disk. Machine version 4 writes version 2.
+pub const ID_RUN: FormatRange = FormatRange { oldest: 1, newest: 2 };
 
 /// Parts of a snapshot.
 pub const SNAPSHOT_PART: FormatRange = FormatRange { oldest: 2, newest: 2 };

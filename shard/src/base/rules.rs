@@ -109,6 +109,8 @@ pub struct Rules {
     pub prints_settlement: bool,
     /// The usage of every meter is priced by the terms of its own day.
     pub splits_all_usage: bool,
+    /// A correction of usage that has a credit note waits until someone says whether both concern the same usage.
+    pub holds_credited_usage: bool,
 }
 
 impl Rules {
@@ -159,6 +161,7 @@ impl Rules {
             caps_returns: machine >= 4,
             prints_settlement: machine >= 4,
             splits_all_usage: machine >= 4,
+            holds_credited_usage: machine >= 4,
         }
     }
 
@@ -254,6 +257,12 @@ pub enum Feature {
     OneClose,
     /// Every counter has its totals by day, and usage before a customer's start is rejected.
     DayLogs,
+    /// An id keeps its record's quantity and time, so a correction replaces its record and a retry needs no time.
+    RecordStates,
+    /// An alert is raised again when its value has fallen below the limit and crosses it once more.
+    RearmedAlerts,
+    /// The tiers of a plan can follow its own months.
+    PlanMonths,
 }
 
 impl Feature {
@@ -281,7 +290,10 @@ impl Feature {
             | TaxedZeroBills
             | Holdings
             | OneClose
-            | DayLogs => 4,
+            | DayLogs
+            | RecordStates
+            | RearmedAlerts
+            | PlanMonths => 4,
         }
     }
 }

@@ -141,6 +141,11 @@ pub enum FoldError {
          gives {supported}; to accept that, set `stages: {replacement}`"
     )]
     StageOrder { stated: String, supported: String, replacement: String },
+    #[error(
+        "a correction takes back usage that has a credit note; run 'bills issue' with `--credit-notes same` if the note \
+         was for that usage, for a bill of {same}, or with `--credit-notes separate`, for a bill of {separate}"
+    )]
+    CreditedUsage { same: String, separate: String },
     #[error("{0}")]
     UndecidedTax(String),
     #[error("account '{0}' has usage but does not belong to the hierarchy")]

@@ -85,7 +85,8 @@ pub enum BalanceKind {
     /// The amount of a credit, a prepayment or a discount with the top-ups that later cycles drew of. It names that
     /// balance. No bill posts it: a correction is told it beside what they drew.
     LaterAmount,
-    /// The units that were used of a grant. It names the subscription, the plan and the allowance.
+    /// The units that were used of a grant. It names the subscription, the plan and the allowance. Also the units that
+    /// climbed tiers in a plan's month, by subscription and SKU.
     Allowance,
     /// The true-ups of a minimum that later cycles have not had back yet, or the carry into a commitment's year.
     CarriedOver,

@@ -202,9 +202,13 @@ pub struct SubscriptionDocument {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Timestamp>,
     /// If true, one-time fees and fees due in advance get a separate bill on the day they are due. If false, they
-    /// appear on the regular bill for the cycle. Allowed only with `plan` or `fee`. Default: false.
+    /// appear on the regular bill for the cycle. Allowed only with `plan` or `fee`. Default: true for a new subscription.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub at_once: bool,
+    /// If true, the tiers and free units of a plan with `anchor: start` restart when the plan renews. If false, they
+    /// restart with each billing cycle. Default: true for a new subscription to a plan.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub by_plan_month: bool,
     /// First paid day after the free trial, such as `2026-10-01`. Overrides the plan's `trial_days`. Allowed only with
     /// `plan`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -36,6 +36,7 @@ mod inheritance;
 pub mod invoiced;
 mod known_names;
 pub mod percent;
+pub mod plan_months;
 pub mod prepayment;
 pub mod private_rate;
 pub mod pro_forma;

@@ -14,7 +14,7 @@ use crate::base::work::Work;
 use crate::pricing::active::Span;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::compile_ladder::number;
-use crate::pricing::document_fee::{FeeDue, FeePeriod, Prorate};
+use crate::pricing::document_fee::Prorate;
 use crate::pricing::document_pool::PoolPeriod;
 use crate::pricing::limits::{FEE_QUANTITY_MAX, SUBSCRIPTIONS_MAX};
 use crate::pricing::pool::SplitKey;
@@ -120,8 +120,12 @@ impl Compiler<'_> {
         };
 
         let at_once = document.at_once;
-        if at_once && document.plan.is_none() {
-            self.check_at_once(document, path);
+        if at_once && document.sku.is_some() {
+            self.problems.error(
+                &path.key("at_once"),
+                format!("subscription {} sets `at_once`, which applies only to a fee or a plan", document.id),
+                "remove `at_once`; a subscription to a SKU is always charged on the regular bill for the cycle",
+            );
         }
         let span = Span { from: document.from, to: document.to };
         Some(Subscription { id: id?, who: who?, what: what?, span, at_once })
@@ -145,29 +149,6 @@ impl Compiler<'_> {
         }
         let id = SkuId::new(fee).map_err(|error| self.problems.refuse(&path, error)).ok();
         Some(SubscribedItem::Fee(id?, quantity))
-    }
-
-    /// Only what is known when it is bought can be billed then.
-    fn check_at_once(&mut self, document: &SubscriptionDocument, path: &DocumentPath) {
-        let (own, path) = (&document.id, path.key("at_once"));
-        let Some(id) = &document.fee else {
-            let message = format!("subscription {own} sets `at_once`, which applies only to a fee or a plan");
-            return self.problems.error(
-                &path,
-                message,
-                "remove `at_once`; a subscription to a SKU is always charged on the regular bill for the cycle",
-            );
-        };
-        let fee = self.catalogue.and_then(|catalogue| catalogue.fee_by_id(id));
-        if fee.is_some_and(|fee| fee.period != FeePeriod::Once && fee.due == FeeDue::Arrears) {
-            let message =
-                format!("subscription {own} is billed immediately (`at_once`), but fee {id} is due in arrears");
-            self.problems.error(
-                &path,
-                message,
-                "remove `at_once`, or use a fee that has `in: advance` or `period: once`",
-            );
-        }
     }
 
     fn subscribed_sku(&mut self, own: &str, sku: &str, path: &DocumentPath) -> Option<SubscribedItem> {

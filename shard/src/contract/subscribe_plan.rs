@@ -75,6 +75,7 @@ impl Compiler<'_> {
             changes,
             restarts: own.restarts.as_deref().map(Box::from),
             parent: None,
+            by_plan_month: own.by_plan_month,
         };
         // An add-on's scheduled changes must not keep its parent from ending, so they are checked without it.
         self.check_course(own, &subscription, &path.key("changes"));

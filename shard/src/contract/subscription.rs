@@ -76,6 +76,8 @@ pub struct PlanSubscription {
     pub restarts: Option<Box<str>>,
     /// The subscription that an add-on ends with.
     pub parent: Option<Box<Subscription>>,
+    /// Tiers restart with the plan's months instead of the cycles.
+    pub by_plan_month: bool,
 }
 
 /// All that is asked of a subscription on one day.

@@ -102,7 +102,9 @@ pub fn check_correction(
         return Ok(());
     }
     let Some(why) = why_no_corrections(aggregation, keeps_records, meter) else { return Ok(()) };
-    let detail = format!("{why}; send further usage without the `corrects` field, or {LOWER_THE_BILL}");
+    let remedy =
+        if aggregation == Aggregation::Maximum { "lower a wrong peak with 'usage retract'" } else { LOWER_THE_BILL };
+    let detail = format!("{why}; send further usage without the `corrects` field, or {remedy}");
     Err(Refusal::new(Reason::InvalidValue, detail))
 }
 

@@ -14,12 +14,13 @@ pub struct SignUpDocument {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
     /// The day of the month on which billing cycles start: `"1"` to `"31"`, `start` for the day of the sign-up, or
-    /// `first_charge` for the day after the trial. Default: 1.
+    /// `first_charge` for the day after the trial. Default: `first_charge` for a plan with `anchor: start`, or else 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub day: Option<String>,
-    /// If true, the plan's fees in advance are invoiced on the day they are due. Default: false.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub at_once: bool,
+    /// If false, a plan's fees in advance wait for the cycle's regular bill, instead of being invoiced on the day they
+    /// are due. Also applies to subscriptions that a call starts. Default: true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at_once: Option<bool>,
     /// The services that prepaid credit pays for, if a customer's first top-up opens its prepayment. By default, the
     /// credit pays for all charges, including plan fees.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use hashbrown::HashTable;
 
 use super::chunks::Chunks;
+use super::day_log::{pack_quantity, unpack_quantity};
 use crate::base::time::{HOUR, Timestamp};
 
-/// What one remembered id costs: 24 bytes of entry, and 17 in the look-up at half to seven eighths of its load. An id
-/// is looked for in all hours at once, so that the same id with another time is seen to be reused.
+/// What one remembered id costs: 36 bytes of entry, and 13 in the look-up at half to seven eighths of its load.
 pub const ID_BYTES: u64 = 56;
 
 /// Ids that leave the look-up at once, after their hour was forgotten: some 100 µs.
@@ -35,6 +35,51 @@ pub struct IdEntry {
     pub series: u32,
     /// Hash of everything else, time included.
     pub content: u32,
+}
+
+/// A counted record. Packing saves 4 of 40 bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(C, packed(4))]
+pub struct RecentId {
+    pub entry: IdEntry,
+    /// 0 in a run from before machine version 4.
+    pub second: u32,
+    /// A packed [`RecordState`].
+    pub state: u64,
+}
+
+/// What has become of a record, as far as its id remembers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordState {
+    /// Its quantity after all corrections, at its meter's scale. That of a meter of amounts is its amount.
+    Counted(i128),
+    /// Its quantity is negative, or has more than 18 significant digits.
+    Wide,
+    /// Corrections have taken all of it back.
+    Retracted,
+    /// It corrects another record.
+    Correction,
+    /// Its id is from before machine version 4, or is not remembered.
+    Unknown,
+}
+
+/// The states without a quantity, each with a word that [`pack_quantity`] never returns.
+const STATE_WORDS: [(RecordState, u64); 4] =
+    [(RecordState::Unknown, 7), (RecordState::Wide, 15), (RecordState::Retracted, 23), (RecordState::Correction, 31)];
+
+impl RecordState {
+    #[inline]
+    pub fn pack(self) -> u64 {
+        match self {
+            RecordState::Counted(quantity) => pack_quantity(quantity).unwrap_or_else(|| RecordState::Wide.pack()),
+            _ => STATE_WORDS.iter().find(|(state, _)| *state == self).map_or(STATE_WORDS[0].1, |(_, word)| *word),
+        }
+    }
+
+    pub fn unpack(word: u64) -> RecordState {
+        let named = || STATE_WORDS.iter().find(|(_, known)| *known == word).map(|(state, _)| *state);
+        unpack_quantity(word).map(RecordState::Counted).or_else(named).unwrap_or(RecordState::Unknown)
+    }
 }
 
 /// The ids of one slot.

@@ -4,6 +4,7 @@
 #[doc(hidden)]
 pub mod archive_rows;
 pub mod chunks;
+pub mod correction;
 pub mod counter;
 pub mod day_log;
 pub mod deduplication;

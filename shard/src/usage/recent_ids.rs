@@ -10,18 +10,10 @@ use hashbrown::HashTable;
 
 use super::chunks::{Chunks, push_within};
 use super::id_runs::{IdRun, UsageSecond};
-use super::ids::{IdEntry, IdOwner, ProducerHash, id_owner, producer_hash};
+use super::ids::{IdEntry, IdOwner, ProducerHash, RecentId, id_owner, producer_hash};
 
 /// Ids in a full block of a queue. A frozen copy shares full blocks and copies only the rest.
 const BLOCK: usize = 32;
-
-/// A counted record. Packing saves 4 of 32 bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(C, packed(4))]
-pub struct RecentId {
-    pub entry: IdEntry,
-    pub second: UsageSecond,
-}
 
 /// Summarises a set of sealed ids by one sealing time and their latest usage time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,6 +47,14 @@ impl IdQueue {
         match (at.checked_sub(self.length as usize - self.tail.len()), &self.blocks) {
             (None, Some(blocks)) => &blocks[at / BLOCK][at % BLOCK],
             (in_tail, _) => &self.tail[in_tail.unwrap_or(at)],
+        }
+    }
+
+    fn get_mut(&mut self, serial: u32) -> &mut RecentId {
+        let at = serial.wrapping_sub(self.first) as usize;
+        match (at.checked_sub(self.length as usize - self.tail.len()), &mut self.blocks) {
+            (None, Some(blocks)) => &mut Arc::make_mut(&mut Arc::make_mut(blocks)[at / BLOCK])[at % BLOCK],
+            (in_tail, _) => &mut self.tail[in_tail.unwrap_or(at)],
         }
     }
 
@@ -205,9 +205,22 @@ impl RecentIds {
 
     #[inline]
     pub(crate) fn find_with_time(&self, index: &RecentIndex, key: [u64; 2]) -> Option<RecentId> {
-        let id = |address: &IdAddress| *self.queues[address.queue as usize].get(address.serial);
+        self.address_of(index, key).map(|address| *self.queues[address.queue as usize].get(address.serial))
+    }
+
+    #[inline]
+    fn address_of(&self, index: &RecentIndex, key: [u64; 2]) -> Option<IdAddress> {
+        let entry = |address: &IdAddress| self.queues[address.queue as usize].get(address.serial).entry;
         let short = key[0] as u32;
-        index.ids.find(spread(short), |address| address.key == short && { id(address).entry }.key == key).map(id)
+        index.ids.find(spread(short), |address| address.key == short && entry(address).key == key).copied()
+    }
+
+    /// Remembers the new state of a record. A sealed id comes back into memory, and so gets into a newer run.
+    pub fn update(&mut self, index: &mut RecentIndex, sizes: &mut QueueSizes, owner: IdOwner, id: RecentId) {
+        match self.address_of(index, { id.entry }.key) {
+            Some(address) => *self.queues[address.queue as usize].get_mut(address.serial) = id,
+            None => self.insert(index, sizes, owner, id),
+        }
     }
 
     /// Whether the producer has had a record counted in this slot.
@@ -368,7 +381,11 @@ mod tests {
 
     fn id(owner: u32, number: u32) -> RecentId {
         let key = key_of("p", owner, &number.to_le_bytes());
-        RecentId { entry: IdEntry { key, series: owner, content: number }, second: 1_000 + number }
+        RecentId {
+            entry: IdEntry { key, series: owner, content: number },
+            second: 1_000 + number,
+            state: number.into(),
+        }
     }
 
     #[test]

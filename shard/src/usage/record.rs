@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::correction::RecordReference;
 use super::segment::ATTRIBUTES_MAX;
 use super::series::SeriesKey;
 use crate::base::id::{AccountId, NAME_BYTES_MAX, check_name};
@@ -144,8 +145,14 @@ pub fn check_ids(id: &str, corrects: Option<&str>) -> Result<(), Refusal> {
             id.len()
         ));
     }
-    if corrects.is_some_and(|id| id.is_empty() || id.len() > NAME_BYTES_MAX) {
+    let Some(reference) = corrects.map(str::as_bytes) else { return Ok(()) };
+    if !(1..=NAME_BYTES_MAX).contains(&RecordReference::decode(reference).id.len()) {
         return invalid(format!("`corrects` must be a record id of 1 to {NAME_BYTES_MAX} bytes"));
+    }
+    if !RecordReference::fits(reference) {
+        return invalid(
+            "`corrects` and `corrects_producer` are too long together; omit the producer, and set `was`".into(),
+        );
     }
     Ok(())
 }

@@ -27,7 +27,7 @@
 //!   end        0 = none, else units after start, plus 1
 //!   amount     0 = none, else zigzag at 12 decimals, plus 1
 //!   ids        (mode 1) a length (u8) a record, then the bytes of all
-//!   corrects   (flag) a length (u8) a record, 0 = none, then the bytes of all
+//!   corrects   (flag) a length (u8) a record, 0 = none, then the bytes of all; see `correction.rs`
 //!   properties (flag) a length (u16) a record, 0 = none, then the bytes of all
 //! ```
 //! A generation of 0 says that only definitions are referenced. The number of the first record counts for the next

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use super::correction::RecordReference;
 use super::segment::{
     ATTRIBUTES_MAX, BATCH_BYTES_MAX, BATCH_DEFINITIONS_MAX, BATCH_RECORDS_MAX, BATCH_SEGMENTS_MAX, Batch, Before,
     Column, Definition, FORMAT, Mode, PROPERTIES_BYTES_MAX, PROPERTIES_FLAG, PROPERTIES_FORMAT, Properties, Segment,
@@ -187,10 +188,10 @@ impl<'a> Reader<'a> {
 
         // Ids and the ids of corrected records follow only where the header announces them.
         let ids = match mode {
-            Mode::ById => Some(self.texts(records, 1)?),
+            Mode::ById => Some(self.ids(records)?),
             _ => None,
         };
-        let corrects = if flags & 0b1000 != 0 { Some(self.texts(records, 0)?) } else { None };
+        let corrects = if flags & 0b1000 != 0 { Some(self.references(records)?) } else { None };
         let properties = if has_properties { Some(self.properties(records)?) } else { None };
 
         let unit = 10i64.pow(u32::from(unit));
@@ -300,11 +301,24 @@ impl<'a> Reader<'a> {
         Ok(Column { bytes: self.take(records * width)?, width })
     }
 
-    fn texts(&mut self, records: usize, shortest: u8) -> Result<Texts<'a>, Refusal> {
-        let lengths = self.take(records)?;
-        if lengths.iter().any(|length| *length < shortest || usize::from(*length) > NAME_BYTES_MAX) {
-            return Err(malformed(&format!("a record id is not {shortest} to {NAME_BYTES_MAX} bytes long")));
+    fn ids(&mut self, records: usize) -> Result<Texts<'a>, Refusal> {
+        let ids = self.texts(records)?;
+        if ids.lengths.iter().any(|length| !(1..=NAME_BYTES_MAX).contains(&usize::from(*length))) {
+            return Err(malformed(&format!("a record id is not 1 to {NAME_BYTES_MAX} bytes long")));
         }
+        Ok(ids)
+    }
+
+    fn references(&mut self, records: usize) -> Result<Texts<'a>, Refusal> {
+        let references = self.texts(records)?;
+        if !references.iter().all(RecordReference::fits) {
+            return Err(malformed(&format!("a record id is not 0 to {NAME_BYTES_MAX} bytes long")));
+        }
+        Ok(references)
+    }
+
+    fn texts(&mut self, records: usize) -> Result<Texts<'a>, Refusal> {
+        let lengths = self.take(records)?;
         let total = lengths.iter().map(|length| usize::from(*length)).sum();
         Ok(Texts { lengths, bytes: self.take(total)? })
     }

@@ -6,6 +6,7 @@ use std::ops::Range;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 
+use super::correction::RecordReference;
 use super::segment::{
     Before, FORMAT, PROPERTIES_BYTES_MAX, PROPERTIES_FLAG, PROPERTIES_FORMAT, Reference, TOTALS_FLAGS,
 };
@@ -122,7 +123,7 @@ impl Open {
             self.amounts.push(amount);
         }
         if !corrects.is_empty() || !self.corrects_lengths.is_empty() {
-            assert!(corrects.len() <= NAME_BYTES_MAX, "an id has at most {NAME_BYTES_MAX} bytes");
+            assert!(RecordReference::fits(corrects), "the reference to a corrected record has been checked");
             self.corrects_lengths.resize(before, 0);
             self.corrects_lengths.push(corrects.len() as u8);
             self.corrects.extend_from_slice(corrects);

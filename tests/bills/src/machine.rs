@@ -26,7 +26,7 @@ use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::usage::id_runs::ID_RUN_SLOT;
-use reckoner_shard::usage::id_runs::{IdFindings, decode_entry, run_entries};
+use reckoner_shard::usage::id_runs::{IdFindings, decode_ids, run_entries};
 use reckoner_shard::usage::record::UsageRecord;
 use reckoner_shard::usage::segment::Reference;
 use reckoner_shard::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
@@ -88,8 +88,10 @@ impl Machine {
         self.log.push(entry);
         for effect in &applied.effects {
             if let Effect::ContentMade { slot: ID_RUN_SLOT, bytes, .. } = effect {
-                self.sealed.found.extend(run_entries(bytes).expect("a run is read").iter().map(decode_entry));
-                self.sealed.found.sort_by_key(|entry| entry.key);
+                // A corrected record is sealed again, and its newest entry counts.
+                self.sealed.found.splice(..0, decode_ids(run_entries(bytes).expect("a run is read")));
+                self.sealed.found.sort_by_key(|id| id.entry.key);
+                self.sealed.found.dedup_by_key(|id| id.entry);
                 self.sealed.searched = self.state.id_runs().newest;
             } else if let Effect::ContentMade { hash, bytes, .. } = effect {
                 self.contents.insert(*hash, bytes.clone());

@@ -36,7 +36,7 @@ fn check(input: &FoldInput<'_>, seed: u64) -> bool {
 
         // Usage with daily totals has a day, unless a minimum or another cycle caused its charge.
         let meter = input.catalogue.meter(input.catalogue.meter_by_id(key.meter.as_str()).unwrap());
-        assert!(key.day.is_some() || !meter.tells_days() || has_undated_line(&bills), "seed {seed}: {key:?}");
+        assert!(key.day.is_some() || !meter.has_daily_sums() || has_undated_line(&bills), "seed {seed}: {key:?}");
     }
     assert!(unallocated.values().all(|rest| *rest == 0), "seed {seed}: {unallocated:?}");
 

@@ -167,7 +167,7 @@ impl History {
         let at = self.rng.random_range(0..self.senders.len());
         let root = self.senders[at].root.clone();
         let count = self.rng.random_range(1..=12);
-        let rows: Vec<Row> = (0..count).map(|_| self.row(&root)).collect();
+        let rows: Vec<Row> = (0..count).map(|_| self.correction(at).unwrap_or_else(|| self.row(&root))).collect();
         let sender = &mut self.senders[at];
         let from = sender.sent.len();
         for row in rows {
@@ -176,6 +176,18 @@ impl History {
             sender.sent.push(SentRecord { number, id, row });
         }
         self.push(at, from, from + count);
+    }
+
+    /// Sometimes, a correction that retracts, repeats or confirms one of a sender's earlier records.
+    fn correction(&mut self, at: usize) -> Option<Row> {
+        let (rng, sent) = (&mut self.rng, &self.senders[at].sent);
+        let SentRecord { id, row, .. } = sent.get(rng.random_range(0..=8 * sent.len()))?;
+        list(&self.catalogue, "meters")
+            .iter()
+            .find(|meter| meter["usage_type"] == *row.series.usage_type && is_summed(meter))?;
+        let size = row.quantity.trim_start_matches('-');
+        let quantity = one(rng, &[format!("-{size}"), format!("-{size}"), size.to_owned(), "0".to_owned()]).clone();
+        Some(Row { quantity, corrects: Some(id.clone()), ..row.clone() })
     }
 
     /// One batch with a segment of every sender: their slots may be the same or not.
@@ -553,10 +565,9 @@ fn any_order_and_batching_bills_alike() {
             let series = usage::series(&mut rng, &meter, account);
             let quantity = quantity(&mut rng, usage::scale_of(&meter));
             let start = start_of(FIRST) + rng.random_range(0..700) * HOUR;
-            let corrects = (is_summed(&meter) && chance(&mut rng, 10)).then(|| "r-0".to_owned());
             let lasts = meter["spread"] == "time" && chance(&mut rng, 50);
             let end = start + if lasts { spread::length(&mut rng, &meter) } else { 0 };
-            let row = Row { series, quantity, start, end, corrects };
+            let row = Row { series, quantity, start, end, corrects: None };
             // Numbers and ids are in one order, which tells apart what is of one time.
             sent.push(SentRecord { number, id: format!("r-{number:05}"), row });
         }

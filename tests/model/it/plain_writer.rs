@@ -126,6 +126,7 @@ fn compare(seed: u64, met: &mut BTreeMap<&'static str, u32>) {
             value,
             records,
             observations: &[],
+            days: &[],
         });
         let input = input(&hierarchy, cycle, &catalogue, contract.as_ref(), counters.collect());
         let bodies = fold(&FoldInput { rules: Rules::of(machine), ..input }).unwrap();

@@ -72,6 +72,7 @@ impl Seller {
             value: *value,
             records: 1,
             observations: &[],
+            days: &[],
         };
         let (drawn, drawn_later, credited, settled) = Default::default();
         let bills = fold(&FoldInput {

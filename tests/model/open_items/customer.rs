@@ -16,7 +16,7 @@ use reckoner_shard::billing::adjustments::refund::refund_under;
 use reckoner_shard::billing::body::bill::{BillBody, postings};
 use reckoner_shard::billing::body::codec::{body_hash, decode, encode};
 use reckoner_shard::billing::invoicing::cycle::BillHash;
-use reckoner_shard::billing::invoicing::kind::{Cause, Refund, Void};
+use reckoner_shard::billing::invoicing::kind::{Cause, CreditedUsage, Refund, Void};
 use reckoner_shard::contract::changes::request::ChangeRequest;
 use reckoner_shard::contract::grant_request::{Benefit, ClauseGrant, GrantRequest};
 use reckoner_shard::machine::authorization::quote::Quote;
@@ -29,6 +29,7 @@ use reckoner_shard::machine::invoicing::fold_source::FoldSource;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::usage::correction::RecordReference;
 use reckoner_shard::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
 use reckoner_shard::usage::series::SeriesKey;
 use serde_json::{Value, json};
@@ -110,7 +111,8 @@ impl Customer {
         let scale =
             CATALOGUE.meter(CATALOGUE.meter_of(service, service, "", "", &[] as &[(String, String)]).unwrap()).scale;
         let series = writer.define(&SeriesKey::new(root(), service, service, "", "", Vec::new()), scale);
-        let (quantity, corrects) = (units * 10_i128.pow(scale), if units < 0 { "earlier" } else { "" }.as_bytes());
+        let earlier = RecordReference { id: b"earlier", was: "1e12".parse().ok(), ..Default::default() }.encode();
+        let (quantity, corrects) = (units * 10_i128.pow(scale), if units < 0 { earlier.as_bytes() } else { &[] });
         writer.push(&PackedRecord {
             series,
             number: 0,
@@ -124,7 +126,7 @@ impl Customer {
         let verdict = self.machine.usage(&writer.finish());
         assert!(!format!("{verdict:?}").contains("Refusal"), "{verdict:?}");
         if start.cycle() < self.cycle() {
-            self.run(start.cycle(), Cause::Asked);
+            self.run(start.cycle(), Cause::Decided(CreditedUsage::Separate));
         }
         self
     }

@@ -521,6 +521,7 @@ fn known(code: &str) -> &'static str {
         "CORRECTION_TOO_LARGE",
         "PRODUCER_KIND",
         "INVALID_VALUE",
+        "NOT_FOUND",
     ];
     codes.into_iter().find(|own| *own == code).unwrap_or_else(|| panic!("no history should be refused {code}"))
 }

@@ -102,7 +102,8 @@ pub struct CreateArguments {
     /// day after the trial. Defaults to the catalogue's `sign_up.day`, or else 1
     #[arg(long)]
     day: Option<String>,
-    /// Invoice the plan's fees in advance on the day they are due. Defaults to the catalogue's `sign_up.at_once`
+    /// Invoice the plan's fees in advance on the day they are due. Defaults to the catalogue's `sign_up.at_once`, or
+    /// else true
     #[arg(long, value_name = "BOOL", requires = "plan")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     at_once: Option<bool>,

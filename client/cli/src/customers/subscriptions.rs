@@ -44,9 +44,10 @@ pub enum SubscriptionsCommand {
         /// Date on which the free trial ends and charging starts. Overrides the plan's trial period
         #[arg(long, value_name = "DAY")]
         trial_until: Option<String>,
-        /// Issue a separate bill for one-time fees and prepaid fees on the day they are due
-        #[arg(long)]
-        at_once: bool,
+        /// Invoice one-time fees and fees in advance on the day they are due. Defaults to the catalogue's
+        /// `sign_up.at_once`, or else true
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        at_once: Option<bool>,
         /// Start an add-on, which ends when the subscription with this ID ends. Give the add-on its own --id
         #[arg(long, value_name = "ID")]
         parent: Option<String>,

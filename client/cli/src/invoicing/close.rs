@@ -87,6 +87,10 @@ pub struct IssueArguments {
     /// usage
     #[arg(long)]
     pub cycle: CycleId,
+    /// Release a held correction: 'same' if the cycle's credit notes were for the usage that it takes back, or
+    /// 'separate' if both count
+    #[arg(long, value_name = "ANSWER", value_parser = ["same", "separate"], hide_possible_values = true)]
+    pub credit_notes: Option<String>,
 }
 
 /// [`ALL_THAT_IS_OPEN`] as text.
@@ -202,9 +206,8 @@ async fn close(customer: &AccountId, cycle: CycleId, client: &Client, out: &Out)
 }
 
 pub async fn issue(arguments: &IssueArguments, client: &Client, out: &Out) -> Result<Exit, Error> {
-    let IssueArguments { customer, cycle } = arguments;
-    let reply = client.issue(customer, *cycle).await?;
-    reply.warning.iter().for_each(|warning| out.warn(warning));
+    let IssueArguments { customer, cycle, credit_notes } = arguments;
+    let reply = client.issue_with(customer, *cycle, credit_notes.as_deref().unwrap_or_default()).await?;
     if out.is_json() {
         let bills = reply.bills.iter().map(summary).collect();
         let (customer, state) = (customer.to_string(), reply.state.clone());

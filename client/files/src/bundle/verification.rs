@@ -162,8 +162,10 @@ impl Bundle {
         let is_closed = self.bills.iter().any(|bill| Kind::named(&bill.kind).is_some_and(|kind| !kind.is_early()));
         let terms = match self.latest(bodies) {
             Some((index, body)) if !is_closed => self.known_by(index, body),
-            Some((_, body)) => (Kind::Correction, Timestamp(i64::MAX), body.machine, body.credit_rules().machine),
-            None => (Kind::Correction, Timestamp(i64::MAX), MACHINE_VERSION, MACHINE_VERSION),
+            Some((_, body)) => {
+                (Kind::Correction, Timestamp(i64::MAX), body.machine, (body.credit_rules().machine, false))
+            }
+            None => (Kind::Correction, Timestamp(i64::MAX), MACHINE_VERSION, (MACHINE_VERSION, false)),
         };
         let further = self.bills(self.documents(), (bodies, &[]), terms)?;
         Ok(further.into_iter().map(|body| body.payer).collect())
@@ -178,7 +180,8 @@ impl Bundle {
     /// The terms of the run that issued a bill.
     fn known_by(&self, index: usize, body: &BillBody) -> RunTerms {
         let kind = Kind::named(&self.bills[index].kind).unwrap_or(Kind::Anniversary);
-        (kind, body.until.unwrap_or(Timestamp(i64::MAX)), body.machine, body.credit_rules().machine)
+        let absorbs_credits = body.difference.as_ref().is_some_and(|difference| difference.absorbs_credits);
+        (kind, body.until.unwrap_or(Timestamp(i64::MAX)), body.machine, (body.credit_rules().machine, absorbs_credits))
     }
 
     /// The documents that counted for a payer when it got the one of this number. Some may have been voided since.
@@ -208,7 +211,10 @@ impl Bundle {
         let run_of = |index: usize| (self.issued_at(index), self.known_by(index, &bodies[index]));
         let mut wanted: BTreeSet<(i64, RunTerms)> = last.values().map(|index| run_of(*index)).collect();
         if last.is_empty() {
-            wanted.insert((i64::MAX, (Kind::Anniversary, Timestamp(i64::MAX), MACHINE_VERSION, MACHINE_VERSION)));
+            wanted.insert((
+                i64::MAX,
+                (Kind::Anniversary, Timestamp(i64::MAX), MACHINE_VERSION, (MACHINE_VERSION, false)),
+            ));
         }
         let is_of_all = !wanted.iter().all(|(_, (kind, ..))| kind.is_early());
         let mut made: BTreeMap<AccountId, BillBody> = BTreeMap::new();

@@ -125,7 +125,7 @@ class Reckoner:
         if isinstance(meter, Mapping) and quantity is not None:
             raise TypeError("a mapping of meters has its own quantities; remove `quantity`")
         usage = meter if isinstance(meter, Mapping) else {meter: quantity}
-        id, time = uuid.uuid4().hex if id is None else id, time or self.now()
+        id, time = uuid.uuid4().hex if id is None else id, self._time_of(id, time)
         events = [
             self._event(name, account, most, f"{id}/{spell(name)}" if len(usage) > 1 else id, time, data)
             for name, most in usage.items()
@@ -140,9 +140,14 @@ class Reckoner:
             "source": self._producer,
             "type": spell(meter),
             "subject": spell(account),
-            "time": instant(time or self.now()),
+            "time": instant(self._time_of(id, time)),
             "data": _event_data(spell(meter), {**data, "quantity": None if quantity is None else quantity_of(quantity)}),
         }
+
+    def _time_of(self, id: str | int | None, time: datetime | None) -> datetime:
+        if id is not None and time is None:
+            raise TypeError("a record with an `id` needs its `time`, so that a retry is the same record; pass both or neither")
+        return time or self.now()
 
     def _queue(self, event: dict, on_refused: OnRefused | None = None) -> str:
         line = json.dumps(event, separators=(",", ":"), ensure_ascii=False).encode()

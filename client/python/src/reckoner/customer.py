@@ -144,14 +144,14 @@ class Customer:
         on: Day | None = None,
         trial_until: Day | None = None,
         account: str | None = None,
-        at_once: bool = False,
+        at_once: bool | None = None,
         parent: str | None = None,
         id: str = "main",
         dry_run: bool = False,
         expect: Number | None = None,
         after_payment: bool = False,
     ) -> SubscriptionReply:
-        """Subscribe to a plan, by default from today. With `at_once`, fees in advance get a bill of their own.
+        """Subscribe to a plan, by default from today. `at_once=False` defers advance fees to the cycle's bill.
 
         An add-on has an `id` of its own, and ends with the subscription that `parent` names.
         """

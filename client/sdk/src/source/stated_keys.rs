@@ -9,11 +9,13 @@ use super::any_document::Document;
 use super::node::{Kind, Node};
 
 /// The keys of list entries that a later version keeps, with their list.
-const ENTRY_KEYS: [(&str, &str); 13] = [
+const ENTRY_KEYS: [(&str, &str); 15] = [
     ("meters", "level/carry"),
     ("prices", "prorate_limits"),
     ("prices", "changes"),
     ("allowances", "period"),
+    ("subscriptions", "at_once"),
+    ("subscriptions", "by_plan_month"),
     ("clauses", "id"),
     ("clauses", "effective"),
     ("clauses", "starts"),

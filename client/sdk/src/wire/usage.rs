@@ -1,10 +1,11 @@
 //! Rows of usage and their verdicts.
 
-use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::money::{Excess, Money, Quantity};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::machine::command::Verdict;
+use reckoner_shard::usage::correction::RecordReference;
 use reckoner_shard::usage::record::UsageRecord;
 
 use super::refusals::refusal;
@@ -14,6 +15,7 @@ use crate::text_value::MaybeText;
 
 /// A record as a row of strings; `sequence` is 0 for a producer by id.
 pub fn row(record: &UsageRecord, sequence: u64) -> proto::UsageRow {
+    let reference = record.corrects.as_deref().map(|text| RecordReference::decode(text.as_bytes()));
     proto::UsageRow {
         id: record.id.clone(),
         sequence,
@@ -27,8 +29,11 @@ pub fn row(record: &UsageRecord, sequence: u64) -> proto::UsageRow {
         end_ns: record.end.map(|end| end.0),
         attributes: attributes(record.attributes.iter()),
         amount: record.amount.map(|amount| record.excess[1].print(amount.0)),
-        corrects: record.corrects.clone(),
+        corrects: reference.map(|reference| String::from_utf8_lossy(reference.id).into_owned()),
         properties: String::new(),
+        was: reference.and_then(|reference| reference.was).map(|was| was.to_string()),
+        corrects_producer: reference.map_or("", |reference| reference.producer).to_owned(),
+        bucket_records: reference.and_then(|reference| reference.bucket_records),
     }
 }
 
@@ -57,6 +62,19 @@ pub fn record_with_text(row: &proto::UsageRow) -> Result<MaybeText<UsageRecord>,
     let MaybeText { record: (quantity, excess), unless_unique, exact_id } = quantity_or_text(&row.quantity);
     let amount =
         row.amount.as_deref().map(Excess::parse).transpose().map_err(|bad| invalid("amount", bad.to_string()))?;
+    let was =
+        row.was.as_deref().map(str::parse::<Quantity>).transpose().map_err(|bad| invalid("was", bad.to_string()))?;
+    let details =
+        RecordReference { id: &[], producer: &row.corrects_producer, was, bucket_records: row.bucket_records };
+    if details.has_details() && row.corrects.is_none() {
+        return Err(invalid(
+            "corrects",
+            "it is missing, but the record has `was` or another field of a correction".into(),
+        ));
+    }
+    if !details.producer.is_empty() {
+        ProducerId::new(details.producer).map_err(|bad| invalid("corrects_producer", bad.to_string()))?;
+    }
     let record = UsageRecord {
         id: row.id.clone(),
         account: AccountId::new(&row.account).map_err(|bad| invalid("account", bad.to_string()))?,
@@ -70,7 +88,7 @@ pub fn record_with_text(row: &proto::UsageRow) -> Result<MaybeText<UsageRecord>,
         attributes,
         amount: amount.map(|(amount, _)| Money(amount)),
         excess: [excess, amount.unwrap_or_default().1],
-        corrects: row.corrects.clone(),
+        corrects: row.corrects.as_deref().map(|id| RecordReference { id: id.as_bytes(), ..details }.encode()),
     };
     record.check()?;
     Ok(MaybeText { record, unless_unique, exact_id })

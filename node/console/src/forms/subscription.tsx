@@ -71,7 +71,7 @@ const usePlanNames = (name: string) =>
   useLoad(async () => latestPlans((await readCatalogue(name)).catalogue).map((plan) => plan.name), [name]);
 
 async function preview(customer: string, values: Values) {
-  const fields = { ...values, customer, at_once: values.at_once ? true : undefined };
+  const fields = { ...values, customer, at_once: values.at_once ? false : undefined };
   const reply = await call("Bills.ChangeSubscription", { ...fields, dry_run: true });
   if (reply.verdict === "same") throw new Problem("this would not change the subscription");
   // With `expect`, the node rejects the request if its cost is no longer the one that the user has seen.
@@ -136,7 +136,7 @@ function StartForm({ customer, catalogue, subscriptions }: Subscriber) {
           )}
         </div>
         <label>
-          <input type="checkbox" name="at_once" /> Bill advance and one-time fees when due, not at the end of the month
+          <input type="checkbox" name="at_once" /> Bill advance and one-time fees after the cycle, not when they are due
         </label>
       </RequestForm>
     ) : (

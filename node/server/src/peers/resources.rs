@@ -41,6 +41,7 @@ use crate::store::catalogues::Catalogues;
 use crate::store::headrooms::Headrooms;
 use crate::store::parsed_cache::ParsedCache;
 use crate::store::probe::Probes;
+use crate::store::run_filters::RunFilters;
 use crate::store::run_index::RunIndexes;
 use crate::store::usage_archive::UsageArchive;
 use crate::store::write_behind::WriteBehind;
@@ -80,6 +81,7 @@ pub struct Resources {
     pub parsed_bills: ParsedCache<BillBody>,
     pub(crate) headrooms: Headrooms,
     pub run_indexes: RunIndexes,
+    pub run_filters: RunFilters,
     pub catalogues: Arc<Catalogues>,
     /// Whether there is room on the disks of this node and of others.
     pub disks: Disks,

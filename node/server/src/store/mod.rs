@@ -12,6 +12,7 @@ pub mod id_runs;
 pub mod packs;
 pub(crate) mod parsed_cache;
 pub mod probe;
+pub mod run_filters;
 pub mod run_index;
 pub mod timed_journal;
 pub mod usage_archive;

@@ -10,15 +10,15 @@ use fastbloom::BloomFilter;
 use parking_lot::RwLock;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::machine::invoicing::contents::ContentId;
-use reckoner_shard::usage::id_runs::{RUN_ENTRY_BYTES, RUN_HEADER_BYTES, decode_entry, run_entries};
-use reckoner_shard::usage::ids::IdEntry;
+use reckoner_shard::usage::id_runs::{RUN_HEADER_BYTES, decode_ids, run_entries};
+use reckoner_shard::usage::ids::RecentId;
 
 use super::bills::BillStore;
 
 /// About one new id in 800 is read from disk in vain.
-const FILTER_BITS_PER_ID: usize = 14;
+pub(super) const FILTER_BITS_PER_ID: usize = 14;
 
-/// A block of 170 ids is just under 4 KiB.
+/// A block of 170 ids is about 6 KiB.
 const BLOCK_IDS: usize = 170;
 
 /// The indexes of the runs that this node has searched, by hash. An index is built when its run is first needed.
@@ -47,6 +47,8 @@ pub struct RunIndex {
     filter: BloomFilter,
     blocks: Vec<Block>,
     ids: usize,
+    /// Bytes of each id.
+    width: usize,
 }
 
 struct Block {
@@ -55,7 +57,7 @@ struct Block {
 }
 
 /// Keys are hashes already. The same id in another slot differs only in the second half.
-fn filter_hash(key: [u64; 2]) -> u64 {
+pub(super) fn filter_hash(key: [u64; 2]) -> u64 {
     key[0] ^ key[1].wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
@@ -65,18 +67,18 @@ impl RunIndex {
     /// # Errors
     /// A newer binary wrote the run.
     pub fn build(run: &[u8]) -> Result<RunIndex, String> {
-        let entries = run_entries(run)?;
-        let ids = entries.len();
+        let (entries, width) = run_entries(run)?;
+        let ids = entries.len() / width;
         let mut filter =
             BloomFilter::with_num_bits(ids.max(1) * FILTER_BITS_PER_ID).seed(&0).expected_items(ids.max(1));
-        for entry in entries {
-            filter.insert_hash(filter_hash(decode_entry(entry).key));
+        for id in decode_ids((entries, width)) {
+            filter.insert_hash(filter_hash({ id.entry }.key));
         }
-        let block = |entries: &[[u8; RUN_ENTRY_BYTES]]| Block {
-            first: decode_entry(&entries[0]).key,
-            checksum: crc32c::crc32c(entries.as_flattened()),
+        let block = |entries: &[u8]| {
+            let first = decode_ids((entries, width)).next()?.entry;
+            Some(Block { first: first.key, checksum: crc32c::crc32c(entries) })
         };
-        Ok(RunIndex { filter, blocks: entries.chunks(BLOCK_IDS).map(block).collect(), ids })
+        Ok(RunIndex { filter, blocks: entries.chunks(BLOCK_IDS * width).filter_map(block).collect(), ids, width })
     }
 
     /// False if the run certainly lacks the key.
@@ -88,7 +90,7 @@ impl RunIndex {
     ///
     /// # Errors
     /// The file is missing or has changed since it was indexed.
-    pub fn find(&self, store: &dyn BillStore, id: &ContentId, keys: &[[u64; 2]]) -> io::Result<Vec<IdEntry>> {
+    pub fn find(&self, store: &dyn BillStore, id: &ContentId, keys: &[[u64; 2]]) -> io::Result<Vec<RecentId>> {
         let block_of = |key: &[u64; 2]| self.blocks.partition_point(|block| block.first <= *key).checked_sub(1);
         let mut wanted: Vec<(usize, [u64; 2])> = keys.iter().filter_map(|key| Some((block_of(key)?, *key))).collect();
         wanted.sort_unstable();
@@ -101,15 +103,14 @@ impl RunIndex {
             if crc32c::crc32c(&bytes) != self.blocks[keys[0].0].checksum {
                 return Err(io::ErrorKind::InvalidData.into());
             }
-            let entries = bytes.as_chunks().0;
-            let position = |key| entries.binary_search_by_key(key, |entry| decode_entry(entry).key).ok();
-            found.extend(keys.iter().filter_map(|(_, key)| Some(decode_entry(&entries[position(key)?]))));
+            let is_wanted = |id: &RecentId| keys.binary_search_by_key(&{ id.entry }.key, |(_, key)| *key).is_ok();
+            found.extend(decode_ids((&bytes, self.width)).filter(is_wanted));
         }
         Ok(found)
     }
 
     fn bytes_of(&self, block: usize) -> Range<usize> {
-        let offset = |block: usize| RUN_HEADER_BYTES + (block * BLOCK_IDS).min(self.ids) * RUN_ENTRY_BYTES;
+        let offset = |block: usize| RUN_HEADER_BYTES + (block * BLOCK_IDS).min(self.ids) * self.width;
         offset(block)..offset(block + 1)
     }
 }
@@ -117,7 +118,7 @@ impl RunIndex {
 #[cfg(test)]
 mod tests {
     use reckoner_shard::usage::id_runs::{ID_RUN_SLOT, encode_run};
-    use reckoner_shard::usage::ids::key_of;
+    use reckoner_shard::usage::ids::{IdEntry, key_of};
 
     use super::*;
     use crate::store::bills::MemoryBills;
@@ -125,7 +126,10 @@ mod tests {
     #[test]
     fn every_id_is_found_in_under_two_bytes_of_memory_and_damage_is_noticed() {
         let entry = |number: u32| IdEntry { key: key_of("p", 0, &number.to_le_bytes()), series: 1, content: number };
-        let mut run = encode_run((0..10_000).map(entry).collect());
+        let all = Vec::from_iter((0..10_000).map(|number| RecentId { entry: entry(number), second: number, state: 8 }));
+        let mut sorted = all.clone();
+        sorted.sort_by_key(|id| { id.entry }.key);
+        let mut run = encode_run(&sorted, true);
         let index = RunIndex::build(&run).unwrap();
         assert!(index.filter.num_bits() / 8 + size_of_val(&index.blocks[..]) < 2 * 10_000);
 
@@ -135,8 +139,8 @@ mod tests {
         let store = MemoryBills::default();
         store.put(vec![(id, run.clone().into())]).unwrap();
         let mut found = index.find(&store, &id, &keys).unwrap();
-        found.sort_by_key(|entry| entry.content);
-        assert_eq!(found, (0..10_000).map(entry).collect::<Vec<_>>());
+        found.sort_by_key(|id| id.second);
+        assert_eq!(found, all);
 
         run[100_000] ^= 1;
         store.put(vec![(id, run.into())]).unwrap();

@@ -141,6 +141,8 @@ pub struct Difference {
     pub earlier: Vec<[u8; 32]>,
     /// The machine version that applied the credit notes, if it is newer than the one that rated the cycle.
     pub credit_rules: Option<u32>,
+    /// The earlier credit notes were for the charges that this bill lowers, so they fall by as much.
+    pub absorbs_credits: bool,
 }
 
 /// The bill that a refund pays back of.

@@ -85,6 +85,7 @@ impl Reader<'_> {
             Some(own) => Some(Difference {
                 interim: own.interim,
                 credit_rules: own.credit_rules,
+                absorbs_credits: own.absorbs_credits,
                 earlier: own.earlier.iter().map(|bytes| hash(bytes)).collect::<Result<_, _>>()?,
             }),
             None => None,

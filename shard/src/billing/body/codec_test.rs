@@ -108,7 +108,8 @@ fn the_encoder_writes_every_field_as_the_messages_do() {
     body.balances.push(BalanceChange { key: of("credit/promo"), before: Money::ZERO, change: large });
     let (reason, reference) = ("why".into(), "r".into());
     body.refund = Some(RefundedBill { number: 1, body: [1; 32], asked: large, left: large, reason, reference });
-    body.difference = Some(Difference { interim: true, earlier: vec![[2; 32]], credit_rules: Some(3) });
+    body.difference =
+        Some(Difference { interim: true, earlier: vec![[2; 32]], credit_rules: Some(3), absorbs_credits: true });
     let basis = serde_json::from_str(
         r#"{"residence":{"country":"ZW","has_tax_id":true},"location":{"city":"Harare"},"overrides":["d"]}"#,
     )

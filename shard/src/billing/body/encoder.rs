@@ -80,7 +80,12 @@ impl Encoder {
             let earlier = difference.earlier.iter().map(|hash| hash.to_vec()).collect();
             message::encode(
                 body::DIFFERENCE,
-                &wire::Difference { interim: difference.interim, earlier, credit_rules: difference.credit_rules },
+                &wire::Difference {
+                    interim: difference.interim,
+                    earlier,
+                    credit_rules: difference.credit_rules,
+                    absorbs_credits: difference.absorbs_credits,
+                },
                 bytes,
             );
         }

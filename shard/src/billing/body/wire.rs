@@ -194,6 +194,8 @@ pub struct Difference {
     pub earlier: Vec<Vec<u8>>,
     #[prost(uint32, optional, tag = "3")]
     pub credit_rules: Option<u32>,
+    #[prost(bool, tag = "4")]
+    pub absorbs_credits: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]

@@ -89,7 +89,7 @@ impl Cycles {
             return refuse(Reason::CloseOldestFirst, detail);
         }
         self.check_due(&run)?;
-        if run.cause.rates_cycle() && !matches!(run.cause, Cause::Void(_)) {
+        if run.cause.rates_cycle() && !matches!(run.cause, Cause::Void(_) | Cause::Decided(_)) {
             self.check_billable(cycle, run.at)?;
         }
         if self.off_cycle.len() >= OFF_CYCLE_MAX {
@@ -98,6 +98,10 @@ impl Cycles {
                  corrections, in its recent cycles; try again after more cycles have been closed"
             );
             return refuse(Reason::LimitReached, detail);
+        }
+
+        if matches!(run.cause, Cause::Decided(_)) {
+            self.unbillable.remove(&cycle);
         }
 
         // Record the progress, so that the same cause does not start a second run.
@@ -137,12 +141,12 @@ impl Cycles {
             }
         };
         match &run.cause {
-            Cause::Asked | Cause::Late if run.interim => Ok(()),
+            Cause::Asked | Cause::Decided(_) | Cause::Late if run.interim => Ok(()),
             // Prices were added to the cycle's catalogue version.
-            Cause::Asked if self.find(cycle).is_some_and(|cut| *cut.inputs != run.inputs) => Ok(()),
-            Cause::Asked | Cause::Late => {
+            Cause::Asked | Cause::Decided(_) if self.find(cycle).is_some_and(|cut| *cut.inputs != run.inputs) => Ok(()),
+            Cause::Asked | Cause::Decided(_) | Cause::Late => {
                 let late = self.late.get(&cycle).copied().unwrap_or_default();
-                if late.records == 0 || !(run.cause == Cause::Asked || self.is_correction_due(cycle, run.at)) {
+                if late.records == 0 || run.cause == Cause::Late && !self.is_correction_due(cycle, run.at) {
                     let detail = format!(
                         "cycle {cycle} is closed and has no late usage due for billing; there is nothing to bill"
                     );

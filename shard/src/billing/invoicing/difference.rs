@@ -346,7 +346,7 @@ fn subtract(
         difference: Some(Difference {
             interim,
             earlier: earlier.iter().map(|body| hash_of(body)).collect(),
-            credit_rules: None,
+            ..Difference::default()
         }),
         items,
         pools: Vec::new(),

@@ -84,6 +84,17 @@ pub enum Cause {
     OneOff(OneOff),
     /// Invoices a top-up and nothing else. From machine version 3 on.
     TopUp,
+    /// As [`Cause::Asked`], with the answer that a held correction waits for. From machine version 4 on.
+    Decided(CreditedUsage),
+}
+
+/// Whether a cycle's credit notes were for the usage that a correction takes back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CreditedUsage {
+    /// The correction returns only what the credit notes have not returned.
+    Same,
+    /// Both count, up to the whole charge.
+    Separate,
 }
 
 impl Cause {
@@ -95,8 +106,10 @@ impl Cause {
             Cause::Refund(_) => Kind::Refund,
             Cause::Void(void) => void.replacement.unwrap_or(Kind::Void),
             Cause::OneOff(_) => Kind::OneOff,
-            Cause::Asked | Cause::Late | Cause::Day(_) | Cause::Spend(_) if interim => Kind::Interim,
-            Cause::Asked | Cause::Late | Cause::Day(_) | Cause::Spend(_) => Kind::Correction,
+            Cause::Asked | Cause::Decided(_) | Cause::Late | Cause::Day(_) | Cause::Spend(_) if interim => {
+                Kind::Interim
+            }
+            Cause::Asked | Cause::Decided(_) | Cause::Late | Cause::Day(_) | Cause::Spend(_) => Kind::Correction,
         }
     }
 
@@ -107,7 +120,7 @@ impl Cause {
 
     /// Whether its run bills the late usage of a closed cycle.
     pub fn takes_late_usage(&self) -> bool {
-        matches!(self, Cause::Asked | Cause::Late | Cause::Void(Void { replacement: Some(_), .. }))
+        matches!(self, Cause::Asked | Cause::Decided(_) | Cause::Late | Cause::Void(Void { replacement: Some(_), .. }))
     }
 }
 

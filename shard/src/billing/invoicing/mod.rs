@@ -3,6 +3,7 @@
 mod bill_lists;
 pub mod billing_run;
 pub mod choose;
+pub(crate) mod credited_usage;
 mod cutoff;
 pub mod cycle;
 pub mod difference;

@@ -34,6 +34,8 @@ pub(crate) struct RatingRun<'a> {
     pub void: Option<(&'a Void, &'a [BillBody])>,
     /// The machine version that applies the credit notes.
     pub credit_rules: Rules,
+    /// See [`crate::billing::body::bill::Difference::absorbs_credits`].
+    pub absorbs_credits: bool,
 }
 
 impl RatingRun<'_> {
@@ -69,6 +71,9 @@ impl RatingRun<'_> {
             }
         };
         input.drawn = of_valid_documents;
+        for difference in bills.iter_mut().filter(|_| self.absorbs_credits).flat_map(|bill| &mut bill.difference) {
+            difference.absorbs_credits = true;
+        }
         let notes = limit_bills(&input, &mut bills, (earlier, voided), credit_rules)?;
         let mut documents = with_liabilities(&input, bills, voided)?;
         let credited_payer = self.void.filter(|_| !notes.is_empty()).map(|(void, _)| &void.payer);

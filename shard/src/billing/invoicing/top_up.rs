@@ -48,7 +48,8 @@ pub(crate) fn top_up_invoices(
         let named = earlier.iter().rev().filter(|(payer, _)| **payer == bill.payer).take(EARLIER_BILLS_NAMED);
         let mut earlier = Vec::from_iter(named.map(|(_, hash)| *hash));
         earlier.reverse();
-        bill.difference = (!earlier.is_empty()).then_some(Difference { interim: true, earlier, credit_rules: None });
+        bill.difference =
+            (!earlier.is_empty()).then_some(Difference { interim: true, earlier, ..Difference::default() });
         for posting in &mut bill.balances {
             posting.before = input.balances.get(&posting.key).copied().unwrap_or_default();
         }

@@ -51,8 +51,8 @@ impl Cycles {
     pub fn check_billable(&self, cycle: CycleId, stamp: Timestamp) -> Result<(), Refusal> {
         let Some(own) = self.unbillable.get(&cycle).filter(|own| stamp < own.retry_at) else { return Ok(()) };
         let detail = format!(
-            "the bills of cycle {cycle} cannot be computed: {}. Correct the documents or the address, then close \
-             {cycle} again. If you change nothing, billing is not retried before {}",
+            "the bills of cycle {cycle} cannot be computed: {}. Billing is retried after each change to the documents \
+             or the address, and otherwise not before {}",
             own.reason, own.retry_at
         );
         Err(Refusal::new(Reason::Unbillable, detail))

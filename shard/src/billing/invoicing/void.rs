@@ -22,7 +22,7 @@ pub fn credit_note(bill: &BillBody, number: u64, reason: &str) -> BillBody {
 
     let (reason, reference) = (reason.into(), "void".into());
     BillBody {
-        difference: Some(Difference { interim: bill.until.is_some(), earlier: vec![hash], credit_rules: None }),
+        difference: Some(Difference { interim: bill.until.is_some(), earlier: vec![hash], ..Difference::default() }),
         refund: Some(RefundedBill { number, body: hash, asked: bill.payable, left: Money::ZERO, reason, reference }),
         pools: Vec::new(),
         unpriced: Vec::new(),

@@ -82,9 +82,31 @@ impl Credits {
             let losses: i128 = moves.nets().map(|(_, net)| (-net).max(0)).sum();
             moves.nets().for_each(|(key, net)| *moved_in.entry(key.clone()).or_default() += net.clamp(0, losses));
             credits.applied.add(&moves, 1);
+            if let Some(difference) = bill.difference.as_ref().filter(|difference| difference.absorbs_credits) {
+                // A note that a void has issued again already lacks that amount.
+                let is_earlier =
+                    |at: usize| notes[at].refund.iter().any(|note| difference.earlier.contains(&note.body));
+                credits.absorb(&moves, is_earlier, unit);
+            }
         }
         credits.gross = bills.iter().try_fold(credits.gross, |sum, bill| sum.checked_sub(bill.already_refunded.0))?;
         Some(credits)
+    }
+
+    /// Lowers some notes for good, oldest first, by the `changes` of their charges that are below zero.
+    pub fn absorb(&mut self, changes: &Amounts, is_wanted: impl Fn(usize) -> bool, unit: MinorUnit) {
+        for (key, change) in changes.nets() {
+            let mut rest = unit.round(-change);
+            for (_, note) in self.notes.iter_mut().enumerate().filter(|(at, _)| is_wanted(*at)) {
+                let part = note.amounts.net_of(key).min(rest);
+                if part > 0 {
+                    let service = note.amounts.service(&key.0.service);
+                    let mut nets = service.charges.clone();
+                    *nets.entry(key.clone()).or_default() -= part;
+                    (*service, rest) = (service.taxed(nets, &[], unit), rest - part);
+                }
+            }
+        }
     }
 
     /// Records the present gains before a bill withholds them, up to their `limits` if there are any.

@@ -64,6 +64,9 @@ pub(in crate::billing) fn limit_bill<'v>(
     all_notes.sort_by_key(|note| note.rules().credits);
     let mut credits = Credits::of(&old_bills, &all_notes)?;
     old_bills.first().into_iter().for_each(|old| convert(&mut credits, old, bill));
+    if bill.difference.as_ref().is_some_and(|difference| difference.absorbs_credits) {
+        credits.absorb(&after.creditable.minus(&before.creditable), |_| true, unit);
+    }
     inherit(&mut credits, input, (&new_bills, &after))?;
     let rule = input.catalogue.rounding;
     let rounding = (

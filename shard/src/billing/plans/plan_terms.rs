@@ -9,6 +9,7 @@ use super::grants::{Grant, grants};
 use super::lineage::Lineages;
 use super::plan_discounts::Discounts;
 use super::plan_fees::{fees, lowers_fees};
+use super::plan_months::PlanMonths;
 use crate::account::tree::Hierarchy;
 use crate::base::id::{AccountId, GroupName};
 use crate::base::rules::Rules;
@@ -35,7 +36,7 @@ pub struct PlanTerms {
     pub shared: Vec<usize>,
     /// The prices of free trial usage, which draws on no grant.
     pub free_prices: Vec<PriceIndex>,
-    /// A plan's price starts or ends within the cycle.
+    /// A plan's price starts, restarts or ends within the cycle.
     pub(in crate::billing) changes_prices: bool,
 }
 
@@ -47,6 +48,7 @@ struct Coverage {
     /// Each plan's part of the cycle, with its forms of SKUs.
     plans: Vec<(Period, BTreeMap<SkuIndex, SkuIndex>)>,
     grants: Range<usize>,
+    months: Option<PlanMonths>,
 }
 
 /// Whose usage something is.
@@ -100,10 +102,13 @@ pub fn expand(
             false => v3::grants::grants(&own.id, &phases, &period, &lowers_fees),
         });
         terms.changes_prices |= plans.iter().any(|(time, plan)| *time != period && !plan.skus.is_empty());
+        let months = plan.by_plan_month.then(|| PlanMonths::of(&own.id, &phases, catalogue, &period)).flatten();
+        terms.changes_prices |= months.is_some();
         terms.coverages.entry(account.id.clone()).or_default().push(Coverage {
             group: own.who.group().cloned(),
             plans: plans.into_iter().map(|(time, plan)| (time, plan.skus.clone())).collect(),
             grants: first..terms.grants.len(),
+            months,
         });
     }
 
@@ -178,7 +183,14 @@ impl PlanTerms {
         let plans = self.coverages.values().flatten().flat_map(|coverage| &coverage.plans).map(|(time, _)| time);
         let grants = self.grants.iter().flat_map(|grant| &grant.usable).map(|(time, _)| time);
         let parts = self.grants.iter().flat_map(|grant| &grant.parts).map(|part| part.until);
-        plans.chain(grants).flat_map(|time| [time.from, time.until]).chain(parts)
+        let renewals =
+            self.coverages.values().flatten().flat_map(|coverage| &coverage.months).flat_map(PlanMonths::renewals);
+        plans.chain(grants).flat_map(|time| [time.from, time.until]).chain(parts).chain(renewals)
+    }
+
+    /// The months in which a user climbs the tiers of a SKU's form, unless those are the cycles.
+    pub(in crate::billing) fn months<'t>(&'t self, user: User<'t>, form: SkuIndex) -> Option<&'t PlanMonths> {
+        self.coverages(user).flat_map(|coverage| &coverage.months).find(|months| months.skus.contains(&form))
     }
 
     /// The SKUs that any plan prices.
@@ -207,6 +219,9 @@ impl PlanTerms {
         let bounds = bounds.chain(days.flat_map(|span| [span.from, span.end()]));
         let kept = self.grants_of(user).map(|at| &self.grants[at]).filter(|grant| grant.times_of(sku).next().is_some());
         let bounds = bounds.chain(kept.flat_map(|grant| &grant.parts).map(|part| part.until));
+        let priced =
+            self.coverages(user).filter(|coverage| coverage.plans.iter().any(|(_, skus)| skus.contains_key(&sku)));
+        let bounds = bounds.chain(priced.flat_map(|coverage| &coverage.months).flat_map(PlanMonths::renewals));
         Vec::from_iter(bounds.filter(|at| cycle.from < *at && *at < cycle.until).collect::<BTreeSet<_>>())
     }
 }

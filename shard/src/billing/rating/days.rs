@@ -161,9 +161,10 @@ pub(in crate::billing) fn without_corrections<'i, 'a>(input: &'i FoldInput<'a>) 
             counters.extend_from_slice(series);
             continue;
         };
+        let is_peak = input.catalogue.meter(first.meter).aggregation == Aggregation::Maximum;
         let mut buckets = BTreeMap::<Option<u16>, SideCell>::new();
         for (bucket, total) in series.iter().flat_map(Counter::by_day) {
-            buckets.entry(bucket).and_modify(|known| *known = known.join(total, false)).or_insert(total);
+            buckets.entry(bucket).and_modify(|known| *known = known.join(total, is_peak)).or_insert(total);
         }
 
         // A record that has no day is in another bucket than its correction.

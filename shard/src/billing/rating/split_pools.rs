@@ -1,9 +1,11 @@
-//! Finds the pools whose price holds for only some days of the cycle, because a plan starts, ends or changes.
+//! Finds the pools whose price holds for only some days of the cycle, because a plan starts, ends or changes, and
+//! those whose tiers restart because it renews.
 
 use std::collections::BTreeSet;
 
 use super::usage_stage::{Ladders, Members, PoolKeys, UsageStage};
 use crate::base::time::{Period, Timestamp};
+use crate::billing::plans::plan_months::PlanMonths;
 use crate::pricing::catalogue::PriceIndex;
 use crate::pricing::document_pool::PoolPeriod;
 
@@ -18,7 +20,7 @@ pub(super) struct PriceTerm {
 }
 
 /// A pool that shares its cycle with other prices.
-pub(super) struct SplitPool {
+pub(super) struct SplitPool<'a> {
     /// Among all pools.
     pub position: usize,
     /// Its own terms and those that it shares limits with, in order of time and without overlap.
@@ -27,12 +29,16 @@ pub(super) struct SplitPool {
     pub series: Vec<usize>,
     /// The end of the last subscription that covers it.
     pub end: Timestamp,
+    /// `None` if its tiers follow the cycle.
+    pub months: Option<&'a PlanMonths>,
 }
 
 /// The members of a split pool in one unbroken stretch of its days.
 pub(super) struct PoolPart<'p> {
-    pub pool: &'p SplitPool,
+    pub pool: &'p SplitPool<'p>,
     pub time: Period,
+    /// The plan's month that it lies in, if its tiers follow that.
+    pub month: Option<Period>,
     pub members: Members,
 }
 
@@ -47,7 +53,7 @@ struct Timelines {
 
 impl<'a> UsageStage<'a> {
     /// In the order of `pools`.
-    pub(super) fn split_pools(&self, pools: &Ladders<'a>) -> Vec<SplitPool> {
+    pub(super) fn split_pools(&self, pools: &Ladders<'a>) -> Vec<SplitPool<'a>> {
         if !self.context.plans.changes_prices || !self.context.rules.shares_progress {
             return Vec::new();
         }
@@ -74,9 +80,14 @@ impl<'a> UsageStage<'a> {
             let terms = joined(terms.into_iter().filter(shares_limits).chain(own.iter().copied()).collect());
             series.retain(|index| own.iter().all(|term| !term.time.contains(self.used[*index].at)));
             series.extend(members);
-            split.push(SplitPool { position, terms, series, end });
+            split.push(SplitPool { position, terms, series, end, months: self.months_of(members[0]) });
         }
         split
+    }
+
+    fn months_of(&self, series: usize) -> Option<&'a PlanMonths> {
+        let used = &self.used[series];
+        self.context.plans.months(used.user(self.context.root), used.sku).filter(|_| !used.is_negative)
     }
 
     /// Tells each pool about the series that have its price on any day.
@@ -88,7 +99,8 @@ impl<'a> UsageStage<'a> {
             for (index, used) in members.iter().map(|index| (*index, &self.used[*index])) {
                 let (user, listed) = (used.user(self.context.root), self.catalogue.listed(used.sku));
                 let forms = plans.forms(user, listed, &cycle);
-                if forms.len() == 1 || !forms.iter().any(|(time, form)| *form == used.sku && time.contains(used.at)) {
+                let is_steady = forms.len() == 1 && self.months_of(index).is_none();
+                if is_steady || !forms.iter().any(|(time, form)| *form == used.sku && time.contains(used.at)) {
                     timelines[position].is_whole = true;
                     continue;
                 }
@@ -115,12 +127,18 @@ impl<'a> UsageStage<'a> {
     }
 
     /// The parts with members, in order of time.
-    pub(super) fn pool_parts<'p>(&self, split: &'p [SplitPool], pools: &Ladders<'a>) -> Vec<PoolPart<'p>> {
+    pub(super) fn pool_parts<'p>(&self, split: &'p [SplitPool<'a>], pools: &Ladders<'a>) -> Vec<PoolPart<'p>> {
         let mut parts = Vec::new();
         for pool in split {
             for PriceTerm { time, .. } in pool.terms.iter().filter(|term| term.pool == Some(pool.position)) {
-                let members = pools[pool.position].2.iter().filter(|index| time.contains(self.used[**index].at));
-                parts.push(PoolPart { pool, time: *time, members: members.copied().collect() });
+                let renewals = pool.months.into_iter().flat_map(PlanMonths::renewals);
+                let renewals = renewals.filter(|day| time.from < *day && *day < time.until);
+                let bounds = Vec::from_iter([time.from].into_iter().chain(renewals).chain([time.until]));
+                for time in bounds.windows(2).map(|pair| Period { from: pair[0], until: pair[1] }) {
+                    let members = pools[pool.position].2.iter().filter(|index| time.contains(self.used[**index].at));
+                    let month = pool.months.and_then(|months| months.at(time.from));
+                    parts.push(PoolPart { pool, time, month, members: members.copied().collect() });
+                }
             }
         }
         parts.retain(|part| !part.members.is_empty());

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::attribute::{Parts, prorata, prorata_parts};
 use super::progress::{Progress, SharedMaximum, capped_tier_cost};
 use super::split_pools::{PoolPart, PriceTerm};
-use super::usage_stage::{Ladders, Members, UsageStage, parts_of};
+use super::usage_stage::{Draw, Ladders, Members, UsageStage, parts_of};
 use crate::base::money::{Money, Quantity};
 use crate::billing::input::FoldError;
 use crate::billing::portion::{Portion, final_size, running_size};
@@ -19,6 +19,12 @@ impl PoolPart<'_> {
     /// The sum of a number for each series that the pool has on earlier days.
     fn earlier(&self, stage: &UsageStage<'_>, number: impl Fn(usize) -> i128) -> i128 {
         total(self.pool.series.iter().filter(|index| stage.used[**index].at < self.time.from), number)
+    }
+
+    /// The same for the days since its tiers have restarted.
+    fn earlier_in_month(&self, stage: &UsageStage<'_>, number: impl Fn(usize) -> i128) -> i128 {
+        let is_in_month = |index: usize| self.month.is_none_or(|month| month.from <= stage.used[index].at);
+        self.earlier(stage, |index| if is_in_month(index) { number(index) } else { 0 })
     }
 
     fn later(&self, stage: &UsageStage<'_>, number: impl Fn(usize) -> i128) -> i128 {
@@ -64,7 +70,7 @@ impl<'a> UsageStage<'a> {
         // A volume price needs the paid units of later parts, so they are computed first.
         let mut paid = self.left.clone();
         for part in parts {
-            let free_used = part.earlier(self, |index| brought[index] - paid[index]);
+            let [free_used, _] = self.progress_of(part, pools, (brought, &paid));
             let free = self.price_of(part.members[0]).free_units.0 - free_used;
             let free = free.min(total(&part.members, |index| brought[index])).max(0);
             let shares = prorata(free, &parts_of(&part.members, |index| brought[index]));
@@ -75,12 +81,13 @@ impl<'a> UsageStage<'a> {
         self.add_up_charges(0, &mut charged);
         for part in parts {
             let (((price, _), keys, _), first) = (&pools[part.pool.position], self.charges.len());
-            let before = Quantity(part.earlier(self, |index| paid[index]));
+            let [free_used, before] = self.progress_of(part, pools, (brought, &paid)).map(Quantity);
+            self.carry_on(part, keys, (brought, &paid));
             let looks_back = self.catalogue.price(*price).prorates || self.catalogue.price(*price).records.is_some();
             let earlier = part.pool.series.iter().filter(|index| looks_back && self.used[**index].at < part.time.from);
             self.progress = Progress {
                 earlier: earlier.copied().collect(),
-                free_used: Quantity(part.earlier(self, |index| brought[index] - paid[index])),
+                free_used,
                 before,
                 tier_cost: self.earlier_tier_cost(part, before),
                 after: Quantity(part.later(self, |index| paid[index])),
@@ -120,6 +127,46 @@ impl<'a> UsageStage<'a> {
             self.charge_minimum(&bearers, Money(least), total(&pool.series, |index| charged[index].abs()))?;
         }
         Ok(())
+    }
+
+    /// The free and the paid units before a part, including those of its plan's month in the previous cycle.
+    fn progress_of(&self, part: &PoolPart<'_>, pools: &Ladders<'a>, (brought, paid): (&[i128], &[i128])) -> [i128; 2] {
+        let free = part.earlier_in_month(self, |index| brought[index] - paid[index]);
+        let mut units = [free, part.earlier_in_month(self, |index| paid[index])];
+        let Some((months, month)) =
+            part.pool.months.zip(part.month).filter(|(_, month)| month.from < self.measure.cycle.from)
+        else {
+            return units;
+        };
+        let ((price, _), keys, _) = &pools[part.pool.position];
+        for sku in months.skus.iter().map(|form| self.catalogue.sku(*form)).filter(|sku| sku.price == *price) {
+            for (units, balance) in units.iter_mut().zip(months.balances(month, &sku.id, &self.pool_name(keys))) {
+                *units = units.saturating_add(self.context.balances.get(&balance).map_or(0, |carried| carried.0));
+            }
+        }
+        units
+    }
+
+    /// Posts the units of a part whose month outlasts the cycle.
+    fn carry_on(&mut self, part: &PoolPart<'_>, keys: &[&str], (brought, paid): (&[i128], &[i128])) {
+        let Some((months, month)) =
+            part.pool.months.zip(part.month).filter(|(_, month)| self.measure.cycle.until < month.until)
+        else {
+            return;
+        };
+        for (index, used) in part.members.iter().map(|index| (*index, &self.used[*index])) {
+            let balances = months.balances(month, &self.catalogue.sku(used.sku).id, &self.pool_name(keys));
+            let units = [brought[index] - paid[index], paid[index]];
+            for (balance, units) in balances.into_iter().zip(units).filter(|(_, units)| *units != 0) {
+                let before = self.context.balances.get(&balance).copied().unwrap_or_default();
+                self.draws.push(Draw { payer: used.payer, balance, before, amount: Money(units) });
+            }
+        }
+    }
+
+    /// Tells the pools of one price apart. It is empty for the customer's own pool.
+    fn pool_name(&self, keys: &[&str]) -> String {
+        keys.iter().filter(|key| **key != self.context.root.as_str()).flat_map(|key| [":", key]).collect()
     }
 
     fn earlier_tier_cost(&self, part: &PoolPart<'_>, before: Quantity) -> Money {

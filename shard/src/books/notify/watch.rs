@@ -7,6 +7,7 @@ use super::burst::BurstDetector;
 use super::event::Signal;
 use crate::base::id::{AccountId, ClauseId, Currency, MeterId};
 use crate::base::money::{Money, Quantity, SCALE};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, HOUR, Timestamp};
 use crate::base::wide::power_of_ten;
 
@@ -86,7 +87,10 @@ impl Watch {
     }
 
     /// Takes a reading, and answers the signals that follow from it.
-    pub fn observe(&mut self, root: &AccountId, reading: &Measurement, now: Timestamp) -> Vec<Signal> {
+    pub fn observe(&mut self, root: &AccountId, reading: &Measurement, now: Timestamp, machine: u32) -> Vec<Signal> {
+        if supports(machine, Feature::RearmedAlerts) {
+            self.rearm(reading);
+        }
         let (cycle, name) = (reading.cycle, self.name.clone());
         let signal = match (self.rule.clone(), &reading.value) {
             (WatchRule::Limit { meter, quantity }, MeasuredValue::Counter(seen)) if *seen >= quantity => {
@@ -96,8 +100,7 @@ impl Watch {
                 self.is_new(cycle, 100).then(|| Signal::new("limit", text, &facts))
             }
             (WatchRule::Budget { amount: limit }, MeasuredValue::Estimate { amount, currency, .. }) => {
-                let is_passed = |mark: &u8| amount.0.saturating_mul(100) >= limit.0.saturating_mul((*mark).into());
-                let mark = BUDGET_MARKS.into_iter().rfind(is_passed).filter(|mark| self.is_new(cycle, *mark));
+                let mark = budget_mark(*amount, limit).filter(|mark| self.is_new(cycle, *mark));
                 mark.map(|mark| {
                     let (seen, limit) = (amount.digits(*currency), limit.digits(*currency));
                     let text = format!(
@@ -145,6 +148,24 @@ impl Watch {
             _ => None,
         };
         signal.into_iter().collect()
+    }
+
+    /// Forgets the alerts for marks that the value has fallen below, as it does when usage is retracted.
+    fn rearm(&mut self, reading: &Measurement) {
+        let passed = match (&self.rule, &reading.value) {
+            (WatchRule::Limit { quantity, .. }, MeasuredValue::Counter(seen)) => (seen >= quantity).then_some(100),
+            (WatchRule::Budget { amount: limit }, MeasuredValue::Estimate { amount, .. }) => {
+                budget_mark(*amount, *limit)
+            }
+            (WatchRule::Newcomer, MeasuredValue::Estimate { amount, may_owe: Some(limit), .. }) => {
+                (amount > limit).then_some(100)
+            }
+            _ => return,
+        };
+        for (_, percent) in self.told.iter_mut().filter(|(cycle, _)| *cycle == reading.cycle) {
+            *percent = passed.unwrap_or(0).min(*percent);
+        }
+        self.told.retain(|(_, percent)| *percent > 0);
     }
 
     /// Notes that so many percent are told of a cycle; false where as many were before.
@@ -195,6 +216,11 @@ impl Watch {
         signal.facts.extend(facts.map(|(name, value)| (name.into(), value.into())));
         Some(signal)
     }
+}
+
+/// The highest mark of a budget that an amount has reached.
+fn budget_mark(amount: Money, budget: Money) -> Option<u8> {
+    BUDGET_MARKS.into_iter().rfind(|mark| amount.0.saturating_mul(100) >= budget.0.saturating_mul((*mark).into()))
 }
 
 fn money_signal(

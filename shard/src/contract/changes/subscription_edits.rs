@@ -135,7 +135,13 @@ impl<'c> SubscriptionEditor<'_, 'c> {
         let is_repeated = |at: &&usize| {
             let known = &all[**at];
             let start = if known.restarts.is_some() { restart_of(new, known, known.id.clone()) } else { new.clone() };
-            let is_same = start == SubscriptionDocument { to: None, changes: Vec::new(), ..known.clone() };
+            let is_same = start
+                == SubscriptionDocument {
+                    to: None,
+                    changes: Vec::new(),
+                    by_plan_month: new.by_plan_month,
+                    ..known.clone()
+                };
             let is_cancelled = known.cancellation().is_some_and(|cancellation| cancellation.from <= new.from);
             !is_cancelled && (is_same || known.to.is_none() && known.changes.contains(&reinstatement(new)))
         };

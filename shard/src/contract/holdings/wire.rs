@@ -61,6 +61,8 @@ pub(super) struct Subscription {
     pub changes: Vec<Change>,
     #[prost(string, optional, tag = "16")]
     pub restarts: Option<String>,
+    #[prost(bool, tag = "17")]
+    pub by_plan_month: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -71,7 +71,8 @@ pub struct InitialSubscriptionDocument {
     /// The number of seats of the plan. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seats: Option<String>,
-    /// If true, one-time fees and fees due in advance get a separate bill on the day they are due. Default: false.
+    /// If true, one-time fees and fees due in advance get a separate bill on the day they are due. Default: true for a
+    /// new subscription to a plan or a fee.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub at_once: bool,
 }

@@ -55,6 +55,8 @@ pub(super) struct ScreenedCall {
 }
 
 pub(super) struct ScreenedRecord {
+    /// Its usage time.
+    second: u32,
     pub key: [u64; 2],
     pub hold: Hold,
     pub earlier: Option<EarlierRecord>,
@@ -107,7 +109,7 @@ impl State {
         let other_day = times.find(|time| (time.0 - now.0).abs() <= TIME_TOLERANCE && day_of(*time) != day_of(now));
         let calls = Vec::from_iter(calls.iter().map(|call| screener.call(call, &mut probes)));
         probes.sort_unstable();
-        let search = IdSearch { probes, runs: self.id_runs.clone(), ..IdSearch::default() };
+        let search = IdSearch { probes, ..self.empty_search() };
         let number = live.data.holds.as_ref().map_or(0, |table| table.number(customer));
 
         let basis = (!wants_balances && other_day.is_none())
@@ -131,7 +133,11 @@ impl ScreenedRound {
     pub fn add_findings(&mut self, findings: &IdFindings) {
         for record in self.calls.iter_mut().flatten().flat_map(|call| &mut call.records) {
             let key = run_key(self.slot, record.key);
-            record.earlier = findings.find(key).map(|entry| EarlierRecord::counted(entry, true)).or(record.earlier);
+            let is_of_its_time = |second| [0, record.second].contains(&second);
+            record.earlier = findings
+                .find(key)
+                .map(|id| EarlierRecord::counted(id.entry, is_of_its_time(id.second)))
+                .or(record.earlier);
             if findings.unreadable.binary_search(&key).is_ok() {
                 let detail = "a damaged file of record ids prevents the check for duplicates; use the current time";
                 record.refusal = Some(Refusal::new(Reason::IdTooOld, detail));
@@ -180,10 +186,10 @@ impl<'s> Screener<'s> {
             Some(EarlierRecord::counted(counted.entry, counted.second == second))
         });
         let sealed = recent.sealed(&index.recent, id_owner(producer_hash(producer), self.customer));
-        if earlier.is_none() && sealed.is_some_and(|mark| second <= mark.until) {
+        if earlier.is_none() && sealed.is_some() {
             probes.push(IdProbe { slot: data.slot, second, key: run_key(data.slot, key.1) });
         }
-        Ok(ScreenedRecord { key: key.1, hold, earlier, refusal })
+        Ok(ScreenedRecord { key: key.1, second, hold, earlier, refusal })
     }
 
     fn check_member(&self, account: &AccountId, at: Timestamp) -> Result<(), Refusal> {

@@ -22,7 +22,7 @@ use crate::contract::grant_request::GrantRequest;
 use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::machine::command::Command;
 use crate::machine::customers::amendment::{NO_CONTRACT, course};
-use crate::machine::customers::timing_warnings::{first_paid_cycle, other_months, still_cancelled, warning};
+use crate::machine::customers::timing_warnings::{first_paid_cycle, still_cancelled, warning};
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, ContractVersion, RootRow, governing};
 use crate::pricing::catalogue::Catalogue;
@@ -225,14 +225,10 @@ impl Proposal {
             warnings.retain(|problem| !known.contains(problem));
         }
 
-        let (id, terms) = (self.subject(), (catalogue, &row.hierarchy.calendar));
+        let id = self.subject();
         match &self.change.request {
             ChangeRequest::Subscription(request) => {
                 let new = course(Some(contract), id, catalogue, row).1;
-                warnings.extend(other_months(&[], &new, terms).and_then(|_| {
-                    let old = course(before.terms(contract.hash, None).ok().as_ref(), id, catalogue, row).1;
-                    other_months(&old, &new, terms)
-                }));
                 match request {
                     SubscriptionRequest::Start(_)
                     | SubscriptionRequest::Change(_, ChangeDocument { status: None, .. }) => {

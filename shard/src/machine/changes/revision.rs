@@ -21,6 +21,7 @@ use crate::contract::document::{ContractDocument, SubscriptionDocument, Subscrip
 use crate::contract::grant_request::GrantRequest;
 use crate::contract::holdings::split::SplitContract;
 use crate::contract::past_grants::GrantKey;
+use crate::contract::plan_months::needs_plan_months;
 use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::contract::timeline::first_difference;
 use crate::machine::customers::amendment::{CatalogueOf, check_offered, check_size};
@@ -260,10 +261,18 @@ impl Reviser<'_> {
             let at = editor.apply(request)?;
             let changed = &editor.subscriptions[at];
             let phases = named.iter().find(|known| known.id == changed.id).map(|known| editor.phases(known));
-            let differs = first_difference(&phases.unwrap_or_default(), &editor.phases(changed));
-            revision.effective = revision.effective.into_iter().chain(differs).min();
+            let (old, new) = (phases.unwrap_or_default(), editor.phases(changed));
+            revision.effective = revision.effective.into_iter().chain(first_difference(&old, &new)).min();
+
+            // A subscription whose tiers already restart with the cycles keeps them.
+            let may_follow = |was_needed: bool| changed.by_plan_month || !was_needed;
+            if supports(self.machine, Feature::PlanMonths)
+                && needs_plan_months(&old, catalogue, calendar).is_ok_and(may_follow)
+            {
+                subscriptions[at].by_plan_month |= needs_plan_months(&new, catalogue, calendar)?;
+            }
             if position == 0 {
-                revision.subject = changed.id.clone();
+                revision.subject = subscriptions[at].id.clone();
                 self.check_date(before, &format!("subscription {name} cannot change on {}", day.date()), day)?;
             }
         }

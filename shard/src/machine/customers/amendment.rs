@@ -81,6 +81,9 @@ pub(in crate::machine) fn check_newer_fields(document: &ContractDocument, machin
     if document.clauses.iter().any(ClauseDocument::has_floor_terms) && !supports(machine, Feature::FloorTerms) {
         return Err(needs_upgrade());
     }
+    if document.subscriptions.iter().any(|new| new.by_plan_month) && !supports(machine, Feature::PlanMonths) {
+        return Err(needs_upgrade());
+    }
     if supports(machine, Feature::CustomerChanges) {
         return Ok(());
     }

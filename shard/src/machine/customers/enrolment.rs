@@ -32,7 +32,6 @@ use crate::pricing::catalogue::Catalogue;
 use crate::usage::series::NONE;
 
 pub use super::sign_up_start::MAIN_SUBSCRIPTION;
-pub use super::timing_warnings::sign_up_warning;
 
 #[doc(hidden)]
 const NEEDS_UPGRADE: &str = "a sign-up with `zone`, `day`, `at_once` or `trial_until` needs every node to run this \

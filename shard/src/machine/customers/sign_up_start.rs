@@ -102,10 +102,12 @@ impl Start {
         };
         let since = first.subscriptions.first().filter(|_| self.is_implied).map(|subscription| subscription.from);
         let mut wanted = self.dated(standard, since.unwrap_or(self.since));
-        if let (Some(wanted), Some(main), false) =
-            (main_of(&mut wanted.subscriptions), main_of(&mut first.subscriptions), self.dates.names_at_once)
-        {
-            wanted.at_once = main.at_once;
+        // The defaults may have changed since.
+        for (wanted, known) in wanted.subscriptions.iter_mut().zip(&first.subscriptions) {
+            wanted.by_plan_month = known.by_plan_month;
+            if !self.dates.names_at_once || wanted.id != MAIN_SUBSCRIPTION {
+                wanted.at_once = known.at_once;
+            }
         }
         wanted == first
     }

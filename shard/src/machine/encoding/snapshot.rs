@@ -33,7 +33,7 @@ use crate::machine::records::Outbox;
 use crate::machine::records::wire::OutboxPart;
 use crate::machine::state::{CatalogueVersion, Identity, LiveSlot, PendingCatalogue, State};
 use crate::placement::SLOTS;
-use crate::usage::id_runs::{IdRun, IdRuns};
+use crate::usage::id_runs::IdRuns;
 
 /// The section of the shard's header; slots are sections by their number.
 pub const HEADER_SECTION: u32 = SLOTS as u32;
@@ -70,7 +70,11 @@ impl View {
             sink(EPOCHS_SECTION, &with_checksum(&wire_state::ToldEpochs { producers: producers.to_vec() }));
         }
         for runs in self.id_runs.runs.chunks(PART_ROWS) {
-            sink(ID_RUNS_SECTION, &with_checksum(&wire_ids::IdRuns { runs: runs.iter().map(run_to_wire).collect() }));
+            let runs = runs.iter().map(run_to_wire).collect();
+            sink(ID_RUNS_SECTION, &with_checksum(&wire_ids::IdRuns { runs, keys: Vec::new() }));
+        }
+        for keys in &self.id_runs.latest_keys {
+            sink(ID_RUNS_SECTION, &with_checksum(&wire_ids::IdRuns { runs: Vec::new(), keys: keys.to_vec() }));
         }
         std::mem::take(&mut self.outbox).write(&mut |part| sink(OUTBOX_SECTION, &with_checksum(&part)));
         for data in std::mem::take(&mut self.slots).into_values() {
@@ -165,7 +169,7 @@ impl State {
         let mut header: Option<wire_state::ShardHeader> = None;
         let mut arriving: BTreeMap<u64, ArrivingSlots> = BTreeMap::new();
         let mut epochs = Epochs::default();
-        let mut id_runs = Vec::new();
+        let mut id_runs = IdRuns::default();
         let mut outbox = OutboxPart::default();
         let mut reader = SlotsReader::default();
         for (section, bytes) in parts {
@@ -188,8 +192,10 @@ impl State {
                 }
                 ID_RUNS_SECTION => {
                     let read = wire_ids::IdRuns::decode(verified(&bytes).map_err(bad)?);
-                    for run in read.map_err(|error| bad(error.to_string()))?.runs {
-                        id_runs.push(run_from_wire(&run).map_err(bad)?);
+                    let wire_ids::IdRuns { runs, keys } = read.map_err(|error| bad(error.to_string()))?;
+                    id_runs.latest_keys.extend((!keys.is_empty()).then(|| keys.into()));
+                    for run in runs {
+                        id_runs.runs.push(run_from_wire(&run).map_err(bad)?);
                     }
                 }
                 OUTBOX_SECTION => {
@@ -280,7 +286,7 @@ fn restore_shard(
     header: &wire_state::ShardHeader,
     slots: BTreeMap<u16, Box<LiveSlot>>,
     arriving: BTreeMap<u64, ArrivingSlots>,
-    runs: Vec<IdRun>,
+    runs: IdRuns,
     newest: u32,
 ) -> Result<State, String> {
     // Refuse a snapshot of an unknown version or with missing slots.
@@ -334,7 +340,7 @@ fn restore_shard(
     }
     state.migrations = Arc::new(SlotMigrations { leaving, arriving, ended });
     state.id_runs =
-        Arc::new(IdRuns { runs, newest: header.newest_id_run, next_slot: slot(header.next_sealed_slot)?.0 });
+        Arc::new(IdRuns { newest: header.newest_id_run, next_slot: slot(header.next_sealed_slot)?.0, ..runs });
     state.recount_ids();
     Ok(state)
 }

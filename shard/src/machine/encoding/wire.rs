@@ -350,7 +350,8 @@ pub struct StartBillingRun {
 /// Why bills are made outside a close.
 #[derive(Clone, PartialEq, Message)]
 pub struct Cause {
-    /// 1 asked, 2 late, 3 day, 4 spend, 5 purchases, 6 shortfall, 7 refund, 8 void, 9 one-off.
+    /// 1 asked, 2 late, 3 day, 4 spend, 5 purchases, 6 shortfall, 7 refund, 8 void, 9 one-off, 10 top-up,
+    /// 11 and 12 decided.
     #[prost(uint32, tag = "1")]
     pub kind: u32,
     #[prost(uint32, tag = "2")]

@@ -6,8 +6,11 @@ use prost::Message;
 use super::wire_values::{hash, slot};
 use crate::machine::command::UsageNotes;
 use crate::placement::SlotRange;
-use crate::usage::id_runs::{self, IdFindings, RUN_ENTRY_BYTES, decode_entry, encode_entry};
-use crate::usage::recent_ids::{self, RecentId, RecentIds};
+use crate::usage::id_runs::{
+    self, IdFindings, RUN_ENTRY_BYTES, RUN_STATE_BYTES, decode_entry, encode_entry, encode_state, with_state,
+};
+use crate::usage::ids::{RecentId, RecordState};
+use crate::usage::recent_ids::{self, RecentIds};
 
 /// An entry as in a run, then its usage time in seconds (u32, little endian).
 const ID_BYTES: usize = RUN_ENTRY_BYTES + 4;
@@ -42,6 +45,9 @@ pub struct IdQueue {
     pub sealed: Option<SealMark>,
     #[prost(bytes = "vec", tag = "3")]
     pub ids: Vec<u8>,
+    /// The state of each record. Empty if none is known.
+    #[prost(fixed64, repeated, tag = "4")]
+    pub states: Vec<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -77,6 +83,9 @@ pub struct IdRun {
 pub struct IdRuns {
     #[prost(message, repeated, tag = "1")]
     pub runs: Vec<IdRun>,
+    /// The next list of [`id_runs::IdRuns::latest_keys`].
+    #[prost(fixed64, repeated, tag = "2")]
+    pub keys: Vec<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -95,6 +104,13 @@ struct Notes {
     only: Vec<u32>,
     #[prost(bool, tag = "6")]
     is_brief: bool,
+    /// The further fields of each found entry in a run of format 2. Empty if no state is known.
+    #[prost(bytes = "vec", tag = "7")]
+    states: Vec<u8>,
+}
+
+fn has_state(id: &RecentId) -> bool {
+    RecordState::unpack(id.state) != RecordState::Unknown
 }
 
 pub fn mark_to_wire(mark: recent_ids::SealMark) -> SealMark {
@@ -111,13 +127,16 @@ pub fn write_queues(recent: &RecentIds, rows: usize, put: &mut dyn FnMut(Vec<IdQ
     for queue in recent.queues() {
         let mut ids = queue.iter().peekable();
         loop {
-            let mut bytes = Vec::new();
-            for &RecentId { entry, second } in ids.by_ref().take(room) {
+            let (mut bytes, mut states, mut has_states) = (Vec::new(), Vec::new(), false);
+            for id @ &RecentId { entry, second, state } in ids.by_ref().take(room) {
                 bytes.extend_from_slice(&encode_entry(&entry));
                 bytes.extend_from_slice(&second.to_le_bytes());
+                states.push(state);
+                has_states = has_states || has_state(id);
             }
             room = room.saturating_sub(1 + bytes.len() / ID_BYTES);
-            part.push(IdQueue { owner: queue.owner, sealed: queue.sealed.map(mark_to_wire), ids: bytes });
+            states.retain(|_| has_states);
+            part.push(IdQueue { owner: queue.owner, sealed: queue.sealed.map(mark_to_wire), ids: bytes, states });
             if room == 0 {
                 put(std::mem::take(&mut part));
                 room = rows;
@@ -133,13 +152,11 @@ pub fn write_queues(recent: &RecentIds, rows: usize, put: &mut dyn FnMut(Vec<IdQ
 }
 
 pub fn read_queues(queues: &[IdQueue]) -> RecentIds {
-    let id = |bytes: &[u8; ID_BYTES]| {
-        let (entry, second) = bytes.split_first_chunk()?;
-        Some(RecentId { entry: decode_entry(entry), second: u32::from_le_bytes(second.try_into().ok()?) })
-    };
     let mut recent = RecentIds::default();
     for queue in queues {
-        recent.restore(queue.owner, queue.sealed.map(mark_from_wire), queue.ids.as_chunks().0.iter().filter_map(id));
+        let ids = id_runs::decode_ids((&queue.ids, ID_BYTES)).enumerate();
+        let ids = ids.map(|(at, id)| RecentId { state: queue.states.get(at).copied().unwrap_or(id.state), ..id });
+        recent.restore(queue.owner, queue.sealed.map(mark_from_wire), ids);
     }
     recent
 }
@@ -162,7 +179,8 @@ pub fn encode_notes(notes: &UsageNotes, out: &mut Vec<u8>) {
     let message = Notes {
         searched: *searched,
         unsearched: unsearched.clone(),
-        found: found.iter().flat_map(encode_entry).collect(),
+        found: found.iter().flat_map(|id| encode_entry(&{ id.entry })).collect(),
+        states: if found.iter().any(has_state) { found.iter().flat_map(encode_state).collect() } else { Vec::new() },
         unreadable: unreadable.as_flattened().to_vec(),
         only: notes.only.clone(),
         is_brief: notes.is_brief,
@@ -172,8 +190,10 @@ pub fn encode_notes(notes: &UsageNotes, out: &mut Vec<u8>) {
 
 /// Reads the notes at the front of `bytes`, and leaves the rest there.
 pub fn decode_notes(bytes: &mut &[u8]) -> Result<UsageNotes, String> {
-    let Notes { searched, unsearched, found, unreadable, only, is_brief } =
+    let Notes { searched, unsearched, found, unreadable, only, is_brief, states } =
         Notes::decode_length_delimited(bytes).map_err(|error| error.to_string())?;
-    let (found, unreadable) = (found.as_chunks().0.iter().map(decode_entry), unreadable.as_chunks().0.to_vec());
+    let (mut states, unreadable) = (states.chunks(RUN_STATE_BYTES), unreadable.as_chunks().0.to_vec());
+    let found =
+        found.as_chunks().0.iter().map(|entry| with_state(decode_entry(entry), states.next().unwrap_or_default()));
     Ok(UsageNotes { findings: IdFindings { searched, unsearched, found: found.collect(), unreadable }, only, is_brief })
 }

@@ -13,7 +13,7 @@ use crate::base::residence::Residence;
 use crate::base::rules::{machine_from_wire, machine_to_wire};
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::billing::invoicing::cycle::{BillHash, Inputs, IssuedBill, Posting};
-use crate::billing::invoicing::kind::{Cause, Kind, OneOff, OneOffLine, Refund, Void};
+use crate::billing::invoicing::kind::{Cause, CreditedUsage, Kind, OneOff, OneOffLine, Refund, Void};
 use crate::contract::balance::BalanceKey;
 use crate::machine::command::FileProgress;
 
@@ -117,6 +117,8 @@ pub(in crate::machine) fn cause_to_wire(cause: &Cause) -> wire::Cause {
         Cause::Purchases => kind(5),
         Cause::Shortfall => kind(6),
         Cause::TopUp => kind(10),
+        Cause::Decided(CreditedUsage::Same) => kind(11),
+        Cause::Decided(CreditedUsage::Separate) => kind(12),
         Cause::Refund(refund) => wire::Cause {
             amount: money_to_wire(refund.amount),
             payer: refund.payer.to_string(),
@@ -174,6 +176,8 @@ pub(in crate::machine) fn cause_from_wire(cause: &wire::Cause) -> Result<Cause, 
         5 => Cause::Purchases,
         6 => Cause::Shortfall,
         10 => Cause::TopUp,
+        11 => Cause::Decided(CreditedUsage::Same),
+        12 => Cause::Decided(CreditedUsage::Separate),
         7 => Cause::Refund(Refund {
             payer: account(&cause.payer)?,
             number: cause.number,

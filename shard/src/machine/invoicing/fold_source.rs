@@ -14,6 +14,7 @@ use crate::billing::body::bill::{BillBody, postings};
 use crate::billing::body::codec::{body_hash, encode};
 use crate::billing::fold::fold;
 use crate::billing::input::{Counter, FoldError, FoldInput};
+use crate::billing::invoicing::credited_usage::check_credited_usage;
 use crate::billing::invoicing::cycle::Cycles;
 use crate::billing::invoicing::cycle::{BillHash, post};
 use crate::billing::invoicing::difference::after;
@@ -62,6 +63,8 @@ pub struct FoldSource {
     pub machine: u32,
     /// The machine version that applies the credit notes, if it is a newer one.
     pub credit_rules: Option<u32>,
+    /// The credit notes were for the charges that the bills lower.
+    pub absorbs_credits: bool,
     pub version: CatalogueVersion,
     pub catalogue: Arc<Catalogue>,
     pub contract: Option<FoldContract>,
@@ -201,6 +204,12 @@ impl FoldSource {
             documents = self.rate(earlier, void, fold).map_err(|error| error.to_string())?;
         }
         match cause {
+            Some(Cause::Asked | Cause::Late)
+                if self.kind == Kind::Correction && self.rules_for_credits().holds_credited_usage =>
+            {
+                let absorbing = || FoldSource { absorbs_credits: true, ..self.clone() }.bills(earlier);
+                check_credited_usage(&documents.bodies, earlier, absorbing).map_err(|error| error.to_string())?;
+            }
             Some(Cause::OneOff(one_off)) => documents.bodies.push(one_off.invoice(&self.input())?),
             Some(Cause::Void(void)) => {
                 // In an open cycle, the other payers wait for their next bill.
@@ -224,6 +233,10 @@ impl FoldSource {
         top_up_invoices(&after(self.input(), earlier), &hashes)
     }
 
+    fn rules_for_credits(&self) -> Rules {
+        Rules::of(self.credit_rules.unwrap_or(self.machine))
+    }
+
     fn rate(
         &self,
         earlier: &[BillBody],
@@ -234,7 +247,8 @@ impl FoldSource {
             kind: self.kind,
             earlier,
             void,
-            credit_rules: Rules::of(self.credit_rules.unwrap_or(self.machine)),
+            credit_rules: self.rules_for_credits(),
+            absorbs_credits: self.absorbs_credits,
         };
         let (mut bodies, unpriced) = run.documents(self.input(), fold)?;
         bodies.retain(|body| self.least.is_none_or(|least| body.total >= least));

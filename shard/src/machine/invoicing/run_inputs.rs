@@ -114,7 +114,8 @@ impl RunContext<'_> {
             let own = row.contracts.iter().find(|version| inputs.contract == Some((version.version, version.hash)));
             inputs.set_address(row.deciding_address(cycle, (own, inputs.address()), &catalogue.shared));
         }
-        let is_older = Rules::of(self.machine).has_open_items() && !Rules::of(inputs.machine).has_open_items();
+        let credit_rules = |machine| (Rules::of(machine).has_open_items(), Rules::of(machine).holds_credited_usage);
+        let is_older = credit_rules(inputs.machine) < credit_rules(self.machine);
         let credit_rules = (is_older && row.cycles.refunds_of(cycle).next().is_some()).then_some(self.machine);
         BillingRun { cycle, index: self.index, at: self.at, interim, cause, inputs, credit_rules }
     }

@@ -13,6 +13,7 @@ use crate::base::time::{CycleId, Timestamp};
 use crate::billing::annual::year_terms::{BilledTerms, YearTerms};
 use crate::billing::invoicing::cycle::{BillingRun, Cycles, Inputs, Status};
 use crate::billing::invoicing::kind::Kind;
+use crate::billing::invoicing::kind::{Cause, CreditedUsage};
 use crate::contract::balance::BalanceKey;
 use crate::contract::terms::Contract;
 use crate::machine::customers::cycle_address::CycleAddress;
@@ -107,6 +108,7 @@ impl View {
             cycle,
             machine: fixed.map_or(self.machine, |fixed| fixed.machine),
             credit_rules: run.and_then(|run| run.credit_rules),
+            absorbs_credits: run.is_some_and(|run| run.cause == Cause::Decided(CreditedUsage::Same) && !run.interim),
             version,
             catalogue,
             contract: compiled.map(|contract| FoldContract { version: number, hash, contract }),

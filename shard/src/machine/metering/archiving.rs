@@ -36,7 +36,7 @@ impl<'a> Recorder<'a> {
         data: &mut SlotData,
         (segment, at): (&Segment<'_>, usize),
         record: &Record<'_>,
-        now: Timestamp,
+        (now, machine): (Timestamp, u32),
     ) {
         let properties = self.properties.as_mut().and_then(|rest| rest.nth(at - self.next)).unwrap_or_default();
         self.next = at + 1;
@@ -75,7 +75,7 @@ impl<'a> Recorder<'a> {
             start: record.start,
             end: record.end,
             amount: segment.amount.get(at).checked_sub(1).map(signed),
-            corrects: if is_restated { &[] } else { record.corrected },
+            corrects: record.reference(machine).id,
             properties,
             is_restated,
         };

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::corrections::no_original;
 use super::early_attributes::series_hash_in_cycle;
 use super::id_store::{IdStore, too_old};
 use super::ingest::SegmentCounter;
@@ -12,7 +13,9 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::{Feature, supports};
 use crate::base::time::{HOUR, Timestamp};
 use crate::machine::command::Verdict;
-use crate::usage::ids::{IdEntry, IdOwner, hour_of, id_owner, key_of, producer_hash};
+use crate::pricing::aggregation::why_no_corrections;
+use crate::usage::id_runs::{second_of, time_of};
+use crate::usage::ids::{IdEntry, IdOwner, RecentId, RecordState, hour_of, id_owner, key_of, producer_hash};
 use crate::usage::inherited_ids::{body_hash, key_of_id};
 
 impl SegmentCounter<'_> {
@@ -72,7 +75,7 @@ impl SegmentCounter<'_> {
         let customer = target.root(data);
         let (series, content) = (series_hash_in_cycle(data, record, &target) as u32, record.content_hash());
         let key = key_of(producer, customer, id);
-        if let Some(known) = store.find(self.live, owner, key) {
+        if let Some(known) = store.find(self.live, owner, key).map(|known| known.entry) {
             let is_sealed = || store.is_sealed(self.live, IdEntry { key, series, content });
             if (known.series, known.content) == (series, content)
                 || supports(self.catalogues.machine, Feature::StrictRecordIds) && is_sealed()
@@ -83,28 +86,72 @@ impl SegmentCounter<'_> {
         }
         store.check_new(self.live, owner, (producer, key, record.start))?;
 
-        // A correction must be of the same series as its original.
-        let original = || store.find(self.live, owner, key_of(producer, customer, record.corrected));
-        if record.corrects() && original().is_some_and(|original| original.series != series) {
-            let detail = format!(
-                "the correction does not have the same account and dimensions as the original record '{}'; send the \
-                 correction with the original record's account and dimensions",
-                String::from_utf8_lossy(record.corrected)
-            );
-            return Err(Refusal::new(Reason::InvalidValue, detail));
-        }
-
         // Only a counted record leaves its id behind.
-        let is_simple = record.end.is_none() && record.amount.is_none() && !record.corrects();
+        let state = match record.corrects() {
+            _ if !supports(self.catalogues.machine, Feature::RecordStates) => RecordState::Unknown,
+            true => RecordState::Correction,
+            false if data.meters[usize::from(target.meter)].of_amount => {
+                RecordState::Counted(record.amount.unwrap_or(0))
+            }
+            false => RecordState::Counted(record.quantity),
+        };
+        let is_simple = record.end.is_none() && record.amount.is_none();
         let verdict = match record.target.number {
+            _ if record.corrects() => self.count_correction(store, (at, record), (customer, series))?,
             Some(number) if is_simple && self.count_plain(number, record.quantity, record.start) => {
                 Verdict::Accepted { late: false }
             }
             _ => self.count(at, record)?,
         };
-        store.insert(self.live, owner, IdEntry { key, series, content }, record.start);
+        store.insert(self.live, owner, (IdEntry { key, series, content }, state), record.start);
         if let Some(holds) = &mut self.live.data.holds {
             Arc::make_mut(holds).settle(&(customer, key), (record.quantity, record.amount), self.stamp, self.unheld);
+        }
+        Ok(verdict)
+    }
+
+    /// Counts a correction at the time of its record, and remembers what it makes of that record.
+    fn count_correction(
+        &mut self,
+        store: &mut IdStore<'_>,
+        (at, record): (usize, &Record<'_>),
+        (customer, series): (u32, u32),
+    ) -> Result<Verdict, Refusal> {
+        let (machine, data) = (self.catalogues.machine, &self.live.data);
+        let reference = record.reference(machine);
+        let producer = reference.producer_or(self.segment.producer);
+        let (owner, key) = (id_owner(producer_hash(producer), customer), key_of(producer, customer, reference.id));
+        let meter = &data.meters[usize::from(record.target.meter)];
+        let Some(original) = store.find(self.live, owner, key) else {
+            let is_forgotten = store.check_new(self.live, owner, (producer, key, record.start)).is_err()
+                || hour_of(record.start) < data.deduplication.ids.known_from(owner)
+                || data.deduplication.inherited.producers.get(&producer_hash(producer)).is_some();
+            let has_corrections = why_no_corrections(meter.aggregation, meter.keeps_records, "").is_none();
+            if supports(machine, Feature::RecordStates) && has_corrections && reference.was.is_none() && !is_forgotten {
+                return Err(no_original(&reference, producer));
+            }
+            return self.count(at, record);
+        };
+        if { original.entry }.series != series {
+            let detail = format!(
+                "the correction does not have the same account and dimensions as the original record '{}'; send the \
+                 correction with the original record's account and dimensions",
+                String::from_utf8_lossy(reference.id)
+            );
+            return Err(Refusal::new(Reason::InvalidValue, detail));
+        }
+
+        // A spread correction needs its own period, since an id does not keep its record's end.
+        let state = RecordState::unpack(original.state);
+        let mut dated = Record { original: state, ..*record };
+        if state != RecordState::Unknown && !meter.spreads && { original.second } != second_of(record.start) {
+            let start = time_of(original.second);
+            dated = Record { start, end: None, cycle: self.window.ordinal_of(start), ..dated };
+        }
+        let corrected = dated.correction(meter, machine)?.map_or(state, |correction| correction.state);
+        let verdict = self.count(at, &dated)?;
+        if corrected != state {
+            store.update(self.live, owner, RecentId { state: corrected.pack(), ..original });
         }
         Ok(verdict)
     }

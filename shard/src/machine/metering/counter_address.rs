@@ -8,6 +8,7 @@ use crate::machine::state::{MeterRow, SlotData};
 use crate::pricing::document::Bucket;
 use crate::usage::counter::{BUCKET_CELLS_MAX, LATE_CELLS_MAX, Lane, SideCell, SideKey, lane_of};
 use crate::usage::day_log::{self, is_dated};
+use crate::usage::observation::{Join, Observation, ObservationKey, correction_key};
 
 /// The bucket of a customer's local time. Before machine version 4, a month has no days.
 pub(super) fn bucket_at(kind: Bucket, (cycle, local): (&Period, Timestamp), machine: u32) -> Option<u16> {
@@ -73,14 +74,39 @@ impl CounterAddress {
     }
 
     /// The total of its own bucket, and the usage without a day that can belong to it.
-    pub fn of_bucket(&self, data: &SlotData, number: Option<u32>) -> (i128, i128) {
-        let total = self.total(data, number).unwrap_or_default();
-        let Some((day @ 1.., number)) = self.day.zip(number) else { return (total, 0) };
-        let log = data.counters.lanes[lane_of(self.cycle)].day_log(number);
-        let sum = |is_wanted: &dyn Fn(u16) -> bool| {
-            day_log::entries(&log).filter(|(day, _)| is_wanted(*day)).map(|(_, total)| total.value).sum()
+    pub fn of_bucket(&self, data: &SlotData, number: Option<u32>) -> (SideCell, i128) {
+        let (Some(number), counters) = (number, &data.counters) else { return Default::default() };
+        let Some(day) = self.day else {
+            let table = if self.late { &counters.late } else { &counters.buckets };
+            return (table.get(&self.key(number)).unwrap_or_default(), 0);
         };
-        if log.is_empty() { (0, total) } else { (sum(&|known| known == day), sum(&|known| !is_dated(known))) }
+        let lane = &counters.lanes[lane_of(self.cycle)];
+        let ((value, records), log) = (lane.read(number), lane.day_log(number));
+        if log.is_empty() {
+            return if day == 0 { (SideCell { value, records }, 0) } else { (SideCell::default(), value) };
+        }
+        let total = day_log::entries(&log).find(|(known, _)| *known == day).map(|(_, total)| total);
+        let undated = day_log::entries(&log).filter(|(day, _)| !is_dated(*day)).map(|(_, total)| total.value);
+        (total.unwrap_or_default(), undated.sum())
+    }
+
+    fn uncharged_key(&self, number: u32) -> ObservationKey {
+        ObservationKey { number, cycle: self.cycle, at: correction_key(self.bucket) }
+    }
+
+    /// Whether [`CounterAddress::count_uncharged`] has room.
+    pub fn check_room_for_uncharged(&self, data: &SlotData, number: Option<u32>, records: u8) -> Result<(), Refusal> {
+        let table = if self.late { &data.counters.late_observations } else { &data.counters.observations };
+        if records == 0 { Ok(()) } else { table.check_room(&self.uncharged_key(number.unwrap_or(u32::MAX)), Join::Add) }
+    }
+
+    /// Notes that some of its records are corrections or have been retracted.
+    pub fn count_uncharged(&self, data: &mut SlotData, number: u32, records: u8) {
+        let table = if self.late { &mut data.counters.late_observations } else { &mut data.counters.observations };
+        if records > 0 {
+            let entry = Observation { value: -i128::from(records), ..Observation::default() };
+            table.put(self.uncharged_key(number), entry, Join::Add);
+        }
     }
 
     /// Whether there is room for new counters like this one.

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::corrections::corrected_peak;
 use super::counter_address::{CounterAddress, CounterChange, bucket_at};
 use super::early_attributes::{definition_of, dimensions_in_cycle};
 use super::record::{Record, check_kind, note};
@@ -23,7 +24,7 @@ use crate::machine::state::{LiveSlot, MeterRow};
 use crate::pricing::catalogue::counted_of;
 use crate::pricing::document::{Aggregation, Bucket, LevelRecords};
 use crate::pricing::spread::{Part, by_days, parts_by_bucket};
-use crate::usage::counter::{CYCLES_AHEAD_MAX, add, raise};
+use crate::usage::counter::{CYCLES_AHEAD_MAX, SideCell, add, raise};
 use crate::usage::observation::{Join, OBSERVATIONS_MAX, ObservationKey};
 use crate::usage::record::check_times;
 use crate::usage::series::{Dimensions, dimensions_hash};
@@ -82,7 +83,8 @@ pub(super) fn count(
     // What the record adds, and what it leaves beside a sum.
     let amount = record.amount.filter(|_| !meter.level.takes_shares());
     let counted = counted_of(meter.of_amount, meter.id.as_str(), record.quantity, amount)?;
-    check_kind(meter, counted, record.corrects())?;
+    let correction = record.correction(meter, window.machine)?;
+    correction.map_or_else(|| check_kind(meter, counted, record.may_subtract()), |_| Ok(()))?;
     let period = calendar.period(calendar.cycle_of(local.start));
     let noted = note(meter, &local, counted, supports(window.machine, Feature::DayLogs).then_some(&period))?;
     let quantity = match meter.aggregation {
@@ -93,20 +95,26 @@ pub(super) fn count(
         Aggregation::Latest | Aggregation::Unique | Aggregation::TimeWeighted => 0,
     };
     let bucket = bucket_at(meter.bucket_in(ordinal), (&period, local.start), window.machine);
-    let (quantity, bucket) = match &meter.each_record {
-        Some(rules) => (rules.counted(quantity), rules.bucket(counted, bucket)),
-        None => (quantity, bucket),
+    let (rules, size) = (meter.each_record.as_deref(), correction.map_or(counted, |correction| correction.size));
+    let bucket = rules.map_or(bucket, |rules| rules.bucket(size, bucket));
+    let quantity = match correction.filter(|_| meter.aggregation != Aggregation::Unique) {
+        Some(correction) => correction.difference,
+        None => rules.map_or(quantity, |rules| rules.counted(quantity)),
     };
     let address = CounterAddress::of(data, (meter, target.number), (ordinal, bucket, late), window.machine);
     let (old, of_bucket) = (address.total(data, target.number), || address.of_bucket(data, target.number));
     let change = match meter.aggregation {
-        Aggregation::Maximum => CounterChange::Peak(raise(of_bucket().0, quantity, meter.ceiling)?),
+        Aggregation::Maximum if let Some(correction) = &correction => {
+            let peak = corrected_peak(meter, correction, (of_bucket().0.value, of_bucket().0.records), late)?;
+            CounterChange::Peak(add(0, peak, meter.ceiling)?)
+        }
+        Aggregation::Maximum => CounterChange::Peak(raise(of_bucket().0.value, quantity, meter.ceiling)?),
         _ => CounterChange::Total(add(old.unwrap_or_default(), quantity, meter.ceiling)?, true),
     };
     if meter.is_signed {
-        add(of_bucket().0, quantity, meter.ceiling)?;
+        add(of_bucket().0.value, quantity, meter.ceiling)?;
     }
-    if record.corrects() && !late {
+    if record.may_subtract() && !late {
         check_taken(meter, takeable(old, of_bucket()), quantity)?;
     }
 
@@ -134,6 +142,9 @@ pub(super) fn count(
         }
     }
 
+    let uncharged = correction.map_or(0, |correction| correction.uncharged);
+    address.check_room_for_uncharged(data, target.number, uncharged)?;
+
     // A level of an account that has gone since goes after it.
     let is_moved = noted.is_some() && meter.is_carried() && data.series.members[target.member as usize].checked;
     let left_at = if is_moved { data.levels_left_at(target.member, record.start) } else { None };
@@ -145,6 +156,7 @@ pub(super) fn count(
     let number = target.number_in(live, record.definition);
     let data = &mut live.data;
     address.count(data, number, change);
+    address.count_uncharged(data, number, uncharged);
     if let Some(additions) = additions {
         additions.push(Addition { series: number, cycle: ordinal, late, quantity });
     }
@@ -187,13 +199,13 @@ fn count_under(
 }
 
 /// The usage that a correction can take from a bucket, given the `total` of its counter.
-fn takeable(total: Option<i128>, (of_bucket, undated): (i128, i128)) -> i128 {
-    total.unwrap_or_default().min(of_bucket.saturating_add(undated))
+fn takeable(total: Option<i128>, (of_bucket, undated): (SideCell, i128)) -> i128 {
+    total.unwrap_or_default().min(of_bucket.value.saturating_add(undated))
 }
 
 /// Rejects new usage from before the customer's first day.
 fn check_started(customer: &Customer, record: &Record<'_>, machine: u32) -> Result<(), Refusal> {
-    if record.corrects() || !supports(machine, Feature::DayLogs) {
+    if record.may_subtract() || !supports(machine, Feature::DayLogs) {
         return Ok(());
     }
     check_start(customer, record.start)
@@ -302,7 +314,8 @@ fn count_spread(
 ) -> Result<CountResult, Refusal> {
     let meter = live.data.meters[usize::from(record.target.meter)].clone();
     let counted = counted_of(meter.of_amount, meter.id.as_str(), record.quantity, record.amount)?;
-    check_kind(&meter, counted, record.corrects())?;
+    check_kind(&meter, counted, record.may_subtract())?;
+    let uncharged = record.correction(&meter, window.machine)?.map_or(0, |correction| correction.uncharged);
 
     // Which counters, in whose hierarchy: a record may last while its account moves.
     let time = Period { from: record.start, until: end };
@@ -362,12 +375,13 @@ fn count_spread(
         let sum = add(before.unwrap_or_default(), share.quantity, meter.ceiling)?;
         lane = Some(((*member, address.cycle), sum));
         sums.push(sum);
-        if record.corrects() && !address.late {
+        if record.may_subtract() && !address.late {
             check_taken(&meter, takeable(before, address.of_bucket(&live.data, share.target.number)), share.quantity)?;
         }
         late += usize::from(old.is_none() && address.late);
         buckets += usize::from(old.is_none() && !address.late);
         address.check_room(&live.data, if address.late { late } else { buckets }, (share.target.meter, catalogues))?;
+        address.check_room_for_uncharged(&live.data, share.target.number, uncharged)?;
         share.target.check_room(live, catalogues)?;
     }
 
@@ -379,6 +393,7 @@ fn count_spread(
             series = number;
         }
         address.count(&mut live.data, number, CounterChange::Total(sum, share.is_record));
+        address.count_uncharged(&mut live.data, number, if share.is_record { uncharged } else { 0 });
         let CounterAddress { cycle, late, .. } = *address;
         match (additions.as_mut(), share.is_record) {
             (Some(additions), true) => {

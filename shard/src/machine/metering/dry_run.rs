@@ -11,6 +11,7 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, State};
+use crate::usage::ids::RecordState;
 use crate::usage::record::UsageRecord;
 use crate::usage::segment::Definition;
 
@@ -51,6 +52,8 @@ impl State {
             end: sent.end,
             amount: sent.amount.map(|amount| amount.0),
             corrected: sent.corrects.as_deref().unwrap_or_default().as_bytes(),
+            original: RecordState::Counted(sent.scaled(scale.into())?.saturating_abs()),
+            is_difference: false,
         };
         catalogues.check_not_earnings(&live.data, record.target.meter)?;
         count(live, &record, window, &catalogues, None).map(drop)

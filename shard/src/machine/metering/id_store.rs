@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{SECOND, Timestamp};
 use crate::machine::state::LiveSlot;
-use crate::usage::id_runs::{IdFindings, run_key, second_of, time_of};
-use crate::usage::ids::{IdEntry, IdOwner, hour_of};
-use crate::usage::recent_ids::{QueueSizes, RecentId};
+use crate::usage::id_runs::{IdFindings, run_key, second_of, time_of, with_state};
+use crate::usage::ids::{IdEntry, IdOwner, RecentId, RecordState, hour_of};
+use crate::usage::recent_ids::QueueSizes;
 
 /// Where ids are looked up and remembered.
 pub(super) enum IdStore<'a> {
@@ -18,13 +18,14 @@ pub(super) enum IdStore<'a> {
 }
 
 impl IdStore<'_> {
-    pub fn find(&self, live: &LiveSlot, owner: IdOwner, key: [u64; 2]) -> Option<IdEntry> {
+    pub fn find(&self, live: &LiveSlot, owner: IdOwner, key: [u64; 2]) -> Option<RecentId> {
         let (known, index) = (&live.data.deduplication, &live.deduplication_index);
         match self {
-            IdStore::Hours(_) => known.ids.find(&index.ids, owner, key).copied(),
-            IdStore::Queues { findings, .. } => {
-                known.recent.find(&index.recent, key).or_else(|| findings.find(run_key(live.data.slot, key)))
-            }
+            IdStore::Hours(_) => known.ids.find(&index.ids, owner, key).map(|entry| with_state(*entry, &[])),
+            IdStore::Queues { findings, .. } => known.recent.find_with_time(&index.recent, key).or_else(|| {
+                let sealed = findings.find(run_key(live.data.slot, key))?;
+                Some(RecentId { entry: IdEntry { key, ..sealed.entry }, ..sealed })
+            }),
         }
     }
 
@@ -56,7 +57,13 @@ impl IdStore<'_> {
         }
     }
 
-    pub fn insert(&mut self, live: &mut LiveSlot, owner: IdOwner, entry: IdEntry, start: Timestamp) {
+    pub fn insert(
+        &mut self,
+        live: &mut LiveSlot,
+        owner: IdOwner,
+        (entry, state): (IdEntry, RecordState),
+        start: Timestamp,
+    ) {
         let (known, index) = (&mut live.data.deduplication, &mut live.deduplication_index);
         match self {
             IdStore::Hours(gained) => {
@@ -64,8 +71,20 @@ impl IdStore<'_> {
                 *gained.entry(owner).or_default() += 1;
             }
             IdStore::Queues { sizes, .. } => {
-                known.recent.insert(&mut index.recent, sizes, owner, RecentId { entry, second: second_of(start) });
+                known.recent.insert(
+                    &mut index.recent,
+                    sizes,
+                    owner,
+                    RecentId { entry, second: second_of(start), state: state.pack() },
+                );
             }
+        }
+    }
+
+    /// Remembers what a correction has made of a record that was found.
+    pub fn update(&mut self, live: &mut LiveSlot, owner: IdOwner, id: RecentId) {
+        if let IdStore::Queues { sizes, .. } = self {
+            live.data.deduplication.recent.update(&mut live.deduplication_index.recent, sizes, owner, id);
         }
     }
 }

@@ -13,6 +13,7 @@ use super::record::Record;
 use super::seller_limits::Catalogues;
 use super::target::{Target, account_of, unknown_account};
 use super::window::Window;
+use crate::base::id::NAME_BYTES_MAX;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::{Feature, supports};
 use crate::base::time::Timestamp;
@@ -21,6 +22,7 @@ use crate::machine::command::{BatchVerdict, Effect, NO_SERIES, SegmentVerdict, U
 use crate::machine::moves::transfer_table::Transfers;
 use crate::machine::state::{LiveSlot, SlotData, State};
 use crate::pricing::document::Bucket;
+use crate::usage::correction::needs_record_states;
 use crate::usage::counter::{CYCLES_AHEAD_MAX, lane_of};
 use crate::usage::last_totals::not_supported_yet;
 use crate::usage::segment::{Batch, Mode, PROPERTIES_FORMAT, Reference, Segment};
@@ -50,6 +52,11 @@ impl State {
                 let detail = "records with `properties` need every node to run this release; finish the upgrade first";
                 let refused = Some(Refusal::new(Reason::InvalidValue, detail));
                 return BatchVerdict { refused, slot_epoch, segments: Vec::new() };
+            }
+            Ok(batch)
+                if !supports(self.machine, Feature::RecordStates) && batch.segments.iter().any(has_long_reference) =>
+            {
+                return BatchVerdict { refused: Some(needs_record_states()), slot_epoch, segments: Vec::new() };
             }
             Ok(batch) => batch,
             Err(refusal) => return BatchVerdict { refused: Some(refusal), slot_epoch, segments: Vec::new() },
@@ -215,6 +222,11 @@ impl State {
     }
 }
 
+/// Whether an older binary cannot read a segment's corrections.
+fn has_long_reference(segment: &Segment<'_>) -> bool {
+    segment.corrects.is_some_and(|references| references.iter().any(|reference| reference.len() > NAME_BYTES_MAX))
+}
+
 /// Numbers of another table mean other series: such a segment is refused before anything moves.
 fn check_generation(segment: &Segment<'_>, table: u32) -> Result<(), Refusal> {
     let definitions = segment.definitions.len() as u64;
@@ -375,7 +387,7 @@ impl<'a> SegmentCounter<'a> {
         let additions = recorder.as_mut().map(|recorder| &mut recorder.additions);
         let counted = count(self.live, record, self.window, &self.catalogues, additions)?;
         if let Some(recorder) = recorder {
-            recorder.keep(&mut self.live.data, (self.segment, at), record, self.stamp);
+            recorder.keep(&mut self.live.data, (self.segment, at), record, (self.stamp, self.catalogues.machine));
         }
         self.newest = self.newest.max(counted.cycle);
         if let Reference::Definition(index) = self.segment.reference(self.segment.series.get(at) as u64)

@@ -4,6 +4,7 @@ mod archiving;
 mod by_id;
 mod by_number;
 pub(super) mod compact;
+mod corrections;
 mod counter_address;
 pub(super) mod counting;
 mod dry_run;

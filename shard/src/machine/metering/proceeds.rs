@@ -13,6 +13,7 @@ use crate::billing::sales::{COMMISSION, ListingKey, MARKETPLACE, OFFER, PROCEEDS
 use crate::machine::state::LiveSlot;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::document::Aggregation;
+use crate::usage::ids::RecordState;
 use crate::usage::segment::Definition;
 
 /// Counts the amount on both meters or on neither. `catalogue` is the version that prices the cycle of `at`.
@@ -36,6 +37,8 @@ pub(in crate::machine) fn count_proceeds(
             end: None,
             amount: None,
             corrected: &[],
+            original: RecordState::Unknown,
+            is_difference: false,
         };
         count(live, &record, &window, catalogues, None).map(drop)
     };

@@ -82,7 +82,7 @@ impl State {
         producer: &str,
         records: &[(AccountId, String, Timestamp)],
     ) -> Result<(Vec<IdPlace>, IdSearch), Refusal> {
-        let (mut places, mut search) = (Vec::new(), IdSearch { runs: self.id_runs.clone(), ..IdSearch::default() });
+        let (mut places, mut search) = (Vec::new(), self.empty_search());
         for (customer, id, start) in records {
             let slot = slot_of(customer.as_str());
             self.check_owned(slot)?;
@@ -97,7 +97,7 @@ impl State {
             let sealed = recent.sealed(index, id_owner(producer_hash(producer), customer));
             places.push(if recent.find(index, key).is_some() {
                 IdPlace::InMemory
-            } else if sealed.is_some_and(|sealed| second <= sealed.until) {
+            } else if sealed.is_some_and(|sealed| search.at_any_time.is_some() || second <= sealed.until) {
                 search.probes.push(IdProbe { slot, second, key: run_key(slot, key) });
                 IdPlace::Searched(run_key(slot, key))
             } else {

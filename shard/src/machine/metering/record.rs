@@ -1,16 +1,22 @@
 //! One record on its way to a counter: its name, what its meter allows, and what it leaves beside a sum. Which counter
 //! it is, is found in [`super::counting`].
 
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::corrections::Correction;
 use super::target::Target;
 use super::window::Window;
 use crate::base::calendar::Calendar;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::rules::{Feature, supports};
 use crate::base::time::{Period, Timestamp};
 use crate::machine::state::{LiveSlot, MeterRow};
-use crate::pricing::aggregation::{LOWER_THE_BILL, check_correction, why_no_corrections};
+use crate::pricing::aggregation::{LOWER_THE_BILL, check_correction, counted_of, why_no_corrections};
 use crate::pricing::document::{Aggregation, LevelRecords};
+use crate::usage::correction::RecordReference;
 use crate::usage::counter::add;
 use crate::usage::day_log::{self, SideCell, day_number};
+use crate::usage::ids::RecordState;
 use crate::usage::observation::{Join, Observation, addition_key};
 use crate::usage::record::{check_sign, check_times};
 use crate::usage::segment::{Definition, Reference, Segment, signed};
@@ -46,8 +52,12 @@ pub(super) struct Record<'a> {
     pub end: Option<Timestamp>,
     /// At 12 decimals.
     pub amount: Option<i128>,
-    /// Id of the record that it corrects; empty where it corrects none.
+    /// The reference to the record that it corrects; empty where it corrects none.
     pub corrected: &'a [u8],
+    /// What is known of that record.
+    pub original: RecordState,
+    /// It is the difference of a restated total, which may be negative.
+    pub is_difference: bool,
 }
 
 impl<'a> Record<'a> {
@@ -75,6 +85,8 @@ impl<'a> Record<'a> {
             end: segment.end_of(start, segment.end.get(at) as u64),
             amount: segment.amount.get(at).checked_sub(1).map(signed),
             corrected,
+            original: RecordState::Unknown,
+            is_difference: false,
         }
     }
 
@@ -106,6 +118,28 @@ impl<'a> Record<'a> {
         !self.corrected.is_empty()
     }
 
+    /// Whether it may take usage back.
+    pub fn may_subtract(&self) -> bool {
+        self.corrects() || self.is_difference
+    }
+
+    pub fn reference(&self, machine: u32) -> RecordReference<'a> {
+        match supports(machine, Feature::RecordStates) {
+            true => RecordReference::decode(self.corrected),
+            false => RecordReference { id: self.corrected, ..RecordReference::default() },
+        }
+    }
+
+    /// The change that it makes as a correction. Before machine version 4, a correction counts like any other record.
+    pub fn correction(&self, meter: &MeterRow, machine: u32) -> Result<Option<Correction>, Refusal> {
+        if !self.corrects() || !supports(machine, Feature::RecordStates) {
+            return Ok(None);
+        }
+        let amount = self.amount.filter(|_| !meter.level.takes_shares());
+        let sent = counted_of(meter.of_amount, meter.id.as_str(), self.quantity, amount)?;
+        Correction::of(meter, sent, &self.reference(machine), self.original)
+    }
+
     /// Hash of everything but its name and its series.
     pub fn content_hash(&self) -> u32 {
         content_hash((self.quantity, self.amount), (self.start, self.end), self.corrected)
@@ -118,7 +152,7 @@ pub(in crate::machine) fn content_hash(
     (start, end): (Timestamp, Option<Timestamp>),
     corrected: &[u8],
 ) -> u32 {
-    let mut bytes = [0; 16 + 8 + 9 + 17 + 128];
+    let mut bytes = [0; 16 + 8 + 9 + 17];
     bytes[..16].copy_from_slice(&quantity.to_le_bytes());
     bytes[16..24].copy_from_slice(&start.0.to_le_bytes());
     if let Some(end) = end {
@@ -129,8 +163,8 @@ pub(in crate::machine) fn content_hash(
         bytes[33] = 1;
         bytes[34..50].copy_from_slice(&amount.to_le_bytes());
     }
-    bytes[50..50 + corrected.len()].copy_from_slice(corrected);
-    xxhash_rust::xxh3::xxh3_64(&bytes[..50 + corrected.len()]) as u32
+    let hash = if corrected.is_empty() { xxh3_64(&bytes) } else { xxh3_64(&[&bytes, corrected].concat()) };
+    hash as u32
 }
 
 /// What sign a record may have and whether it may correct another.

@@ -69,11 +69,10 @@ impl SegmentCounter<'_> {
             }
         };
 
-        // Only a correction may be negative.
-        let corrected: &[u8] = if difference < 0 { b"total" } else { b"" };
+        let is_difference = difference < 0;
         let change = match meter.of_amount {
-            true => Record { quantity: 0, amount: Some(difference), corrected, ..*record },
-            false => Record { quantity: difference, amount: None, corrected, ..*record },
+            true => Record { quantity: 0, amount: Some(difference), is_difference, ..*record },
+            false => Record { quantity: difference, amount: None, is_difference, ..*record },
         };
         let verdict = self.count(at, &change)?;
         let totals = &mut self.live.data.last_totals;

@@ -2,14 +2,14 @@
 //! used up, says which records the leader must look up in the runs, and expires runs.
 //!
 //! The longest queues are sealed first. A producer or customer with little usage therefore keeps all its ids in memory,
-//! where they never expire and are recognised whatever their usage time.
+//! where they never expire.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::target::account_of;
 use crate::base::hash::Hash;
-use crate::base::id::Slot;
+use crate::base::id::{ShardId, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::rules::{Feature, supports};
 use crate::base::time::{HOUR, SECOND, Timestamp};
@@ -17,9 +17,10 @@ use crate::machine::command::{Done, Effect};
 use crate::machine::invoicing::contents::ContentId;
 use crate::machine::state::{LiveSlot, State};
 use crate::placement::{SLOTS, SlotRange};
+use crate::usage::correction::RecordReference;
 use crate::usage::id_runs::{IdFindings, IdProbe, IdRun, IdRuns, UsageSecond, encode_run, run_key, second_of};
-use crate::usage::ids::{IdEntry, IdIndex, id_owner, key_of, producer_hash};
-use crate::usage::recent_ids::{RecentId, RecentIndex, SealMark};
+use crate::usage::ids::{IdEntry, IdIndex, RecentId, RecordState, id_owner, key_of, producer_hash};
+use crate::usage::recent_ids::{RecentIndex, SealMark};
 use crate::usage::segment::{Batch, Mode, Segment};
 
 /// Ids in one run. Sealing them takes some milliseconds, during which the shard's usage waits.
@@ -40,6 +41,8 @@ pub struct IdSearch {
     pub unsearched: Vec<u32>,
     /// Whether the shard compares a record with every counted record of the same id.
     pub(in crate::machine) compares_all: bool,
+    /// The shard, if its ids are also to be found in runs that do not cover their usage times.
+    pub at_any_time: Option<ShardId>,
 }
 
 impl IdSearch {
@@ -56,10 +59,12 @@ impl IdSearch {
         })
     }
 
-    /// The findings of this search.
-    pub fn findings(&self, mut found: Vec<IdEntry>, mut unreadable: Vec<[u64; 2]>) -> IdFindings {
-        found.sort_unstable_by_key(|entry| (entry.key, entry.series, entry.content));
-        found.dedup_by(|one, other| one.key == other.key && (one == other || !self.compares_all));
+    /// The findings of this search. The ids of newer runs must come first, since they have the records' later states.
+    pub fn findings(&self, mut found: Vec<RecentId>, mut unreadable: Vec<[u64; 2]>) -> IdFindings {
+        found.sort_by_key(|&RecentId { entry, .. }| (entry.key, entry.series, entry.content));
+        found.dedup_by(|&mut RecentId { entry: one, .. }, &mut RecentId { entry: other, .. }| {
+            one.key == other.key && (one == other || !self.compares_all)
+        });
         unreadable.sort_unstable();
         unreadable.dedup();
         IdFindings { searched: self.runs.newest, unsearched: self.unsearched.clone(), found, unreadable }
@@ -72,11 +77,17 @@ impl State {
         &self.id_runs
     }
 
+    /// A search without probes.
+    pub(in crate::machine) fn empty_search(&self) -> IdSearch {
+        let at_any_time = supports(self.machine, Feature::RecordStates).then_some(self.shard);
+        IdSearch { runs: self.id_runs.clone(), at_any_time, ..IdSearch::default() }
+    }
+
     /// The records of a batch that must be looked up in runs. The state may be older than the one that applies the
     /// batch, because applying checks the runs that were added in between.
     pub fn id_search(&self, batch: &Batch<'_>) -> IdSearch {
         let compares_all = supports(self.machine, Feature::StrictRecordIds);
-        let mut search = IdSearch { runs: self.id_runs.clone(), compares_all, ..IdSearch::default() };
+        let mut search = IdSearch { compares_all, ..self.empty_search() };
         let has_ids = |segment: &Segment<'_>| segment.mode == Mode::ById && segment.totals_as_of.is_none();
         for (at, segment) in (0..).zip(&batch.segments).filter(|(_, segment)| has_ids(segment)) {
             let is_known = |live: &&LiveSlot| [0, live.data.series.generation].contains(&segment.generation);
@@ -103,7 +114,11 @@ impl State {
         }
         let mut probes = Vec::new();
         add_probes(live, segment, self.machine, &mut probes);
-        if !probes.iter().any(|probe| newer.iter().any(|run| run.covers(probe))) {
+        let may_hold = |run: &IdRun, probe: &IdProbe| match supports(self.machine, Feature::RecordStates) {
+            true => self.id_runs.may_hold(run, probe),
+            false => run.covers(probe),
+        };
+        if !probes.iter().any(|probe| newer.iter().any(|run| may_hold(run, probe))) {
             return Ok(());
         }
         let detail = "record ids were moved to disk while these records were being checked for duplicates; send the \
@@ -133,9 +148,9 @@ impl State {
             let (recent, index) = (&mut live.data.deduplication.recent, &mut live.deduplication_index.recent);
             let taken = recent.take_excess(index, &mut self.queue_sizes, (keep, wanted - entries.len()), sealed_at);
             visited.extend((!taken.is_empty()).then_some(slot));
-            for RecentId { entry, second } in taken {
+            for id @ RecentId { entry, second, .. } in taken {
                 (from, until) = (from.min(second), until.max(second));
-                entries.push(IdEntry { key: run_key(Slot(slot), entry.key), ..entry });
+                entries.push(RecentId { entry: IdEntry { key: run_key(Slot(slot), entry.key), ..entry }, ..id });
             }
             if entries.len() >= wanted {
                 break;
@@ -143,7 +158,9 @@ impl State {
         }
         let (Some(&first), Some(&last)) = (visited.iter().min(), visited.iter().max()) else { return };
 
-        let (ids, bytes) = (entries.len() as u32, encode_run(entries));
+        entries.sort_unstable_by_key(|id| { id.entry }.key);
+        let has_states = supports(self.machine, Feature::RecordStates);
+        let (ids, bytes) = (entries.len() as u32, encode_run(&entries, has_states));
         let (hash, slots) = (*blake3::hash(&bytes).as_bytes(), SlotRange { first, last });
         // Ids from machine version 1 are dated at the end of their hour.
         let from = from - from % HOUR_SECONDS;
@@ -152,7 +169,7 @@ impl State {
         effects.push(Effect::ContentMade { slot, cycle, hash, bytes });
         let runs = Arc::make_mut(&mut self.id_runs);
         runs.next_slot = (visited[visited.len() - 1] + 1) % SLOTS;
-        runs.push(run);
+        runs.push(run, has_states.then(|| entries.iter().map(|id| { id.entry }.key[0]).collect()));
     }
 
     /// Drops the runs whose retention period began before `before`.
@@ -226,7 +243,7 @@ impl State {
         runs.runs.iter().for_each(|run| known.entry(run.hash).or_default().push(run.slots));
         for run in std::mem::take(&mut live.data.deduplication.recent.carried) {
             if !known.get(&run.hash).into_iter().flatten().any(|slots| run.within(*slots) == Some(run)) {
-                runs.push(run);
+                runs.push(run, None);
             }
         }
     }
@@ -241,33 +258,53 @@ fn convert_hours(live: &mut LiveSlot) {
     let known = &mut live.data.deduplication;
     for ((owner, hour), entries) in std::mem::take(&mut known.ids.hours) {
         let second = second_of(Timestamp(hour.saturating_add(1).saturating_mul(HOUR) - 1));
-        known.recent.restore(owner, None, entries.iter().map(|entry| RecentId { entry: *entry, second }));
+        known.recent.restore(
+            owner,
+            None,
+            entries.iter().map(|entry| RecentId { entry: *entry, second, state: RecordState::Unknown.pack() }),
+        );
     }
     live.deduplication_index.ids = IdIndex::default();
     live.deduplication_index.recent = RecentIndex::build(&known.recent);
 }
 
-/// Adds a probe for each record that is not newer than its owner's sealed ids and is not in memory. An id that is in
-/// memory with another time may have been reused, and its first record may be in a run.
+/// Adds a probe for each id that is not in memory and whose owner has sealed ids: those of the records, and those that
+/// they correct. An id that is in memory with another time may have been reused, and its first record may be in a run.
+/// Before machine version 4, only records that are not newer than the sealed ids are searched.
 fn add_probes(live: &LiveSlot, segment: &Segment<'_>, machine: u32, probes: &mut Vec<IdProbe>) {
     let (data, index) = (&live.data, &live.deduplication_index.recent);
-    let recent = &data.deduplication.recent;
-    let Some(ids) = segment.ids.filter(|_| recent.has_sealed_since(second_of(Timestamp(segment.base)))) else { return };
-    let producer = producer_hash(segment.producer);
+    let (recent, has_states) = (&data.deduplication.recent, supports(machine, Feature::RecordStates));
+    let earliest = |second: UsageSecond| if has_states { 0 } else { second };
+    let has_sealed = recent.has_sealed_since(earliest(second_of(Timestamp(segment.base))));
+    let Some(ids) = segment.ids.filter(|_| has_sealed) else { return };
+    let (own, mut corrects) =
+        (producer_hash(segment.producer), segment.corrects.filter(|_| has_states).map(|texts| texts.iter()));
     for (at, id) in ids.iter().enumerate() {
+        let original =
+            corrects.as_mut().and_then(Iterator::next).filter(|bytes| !bytes.is_empty()).map(RecordReference::decode);
         let second = second_of(segment.start_of(segment.start.get(at) as u64));
         let account = account_of(data, segment, segment.reference(segment.series.get(at) as u64));
-        let Some(account) = account.filter(|_| recent.has_sealed_since(second)) else { continue };
+        let Some(account) = account.filter(|_| recent.has_sealed_since(earliest(second))) else { continue };
 
         // An account that has moved within the slot has a member for each of its customers.
         for member in data.series.namesakes(data.series.member_of(&live.series_index, account)) {
             let customer = data.series.members[member as usize].root;
-            if recent.sealed(index, id_owner(producer, customer)).is_some_and(|sealed| second <= sealed.until) {
-                let key = key_of(segment.producer, customer, id);
-                let is_other = |known: RecentId| supports(machine, Feature::StrictRecordIds) && known.second != second;
-                if recent.find_with_time(index, key).is_none_or(is_other) {
-                    probes.push(IdProbe { slot: segment.slot, second, key: run_key(segment.slot, key) });
+            let mut probe = |(producer, hash): (&str, u64), id: &[u8], is_own: bool| {
+                if recent.sealed(index, id_owner(hash, customer)).is_some_and(|sealed| earliest(second) <= sealed.until)
+                {
+                    let key = key_of(producer, customer, id);
+                    let is_other = |known: RecentId| {
+                        is_own && supports(machine, Feature::StrictRecordIds) && { known.second } != second
+                    };
+                    if recent.find_with_time(index, key).is_none_or(is_other) {
+                        probes.push(IdProbe { slot: segment.slot, second, key: run_key(segment.slot, key) });
+                    }
                 }
+            };
+            probe((segment.producer, own), id, true);
+            if let Some(original) = original {
+                let producer = original.producer_or(segment.producer);
+                probe((producer, producer_hash(producer)), original.id, false);
             }
         }
     }

@@ -60,7 +60,7 @@ impl Bookkeeper<'_> {
         }
         let Some(watch) = watches.iter_mut().find(|own| *own.name == *name) else { return false };
         let customer = data.roots[root].name().clone();
-        for signal in watch.observe(&customer, reading, self.now) {
+        for signal in watch.observe(&customer, reading, self.now, self.machine) {
             data.books_mut().tell(self.now, Some(&customer), None, EventKind::Signal(signal));
         }
         data.books_mut().put_watches(root, watches);

@@ -19,7 +19,7 @@ use crate::machine::invoicing::history::HistoryPage;
 use crate::machine::state::{Blobs, State};
 use crate::placement::{SLOTS, SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
-use crate::usage::id_runs::{IdFindings, decode_entry, run_entries};
+use crate::usage::id_runs::{IdFindings, decode_ids, run_entries};
 use crate::usage::segment::{Batch, Reference};
 use crate::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
 use crate::usage::series::SeriesKey;
@@ -289,14 +289,17 @@ impl TestShard {
     pub fn search(&self, batch: &[u8]) -> IdFindings {
         let search = self.state.id_search(&Batch::read(batch).unwrap());
         let (mut found, mut unreadable) = (Vec::new(), Vec::new());
-        for (run, probes) in search.candidates() {
-            let keys: Vec<[u64; 2]> = probes.map(|probe| probe.key).collect();
+        let covered =
+            BTreeMap::from_iter(search.candidates().map(|(run, probes)| (run.number, Vec::from_iter(probes))));
+        for run in search.runs.runs.iter().rev() {
+            let covered = covered.get(&run.number).map_or(&[][..], Vec::as_slice);
             if !self.effects.iter().any(|own| matches!(own, Effect::ContentMade { hash, .. } if *hash == run.hash)) {
-                unreadable.extend(keys);
+                unreadable.extend(covered.iter().map(|probe| probe.key));
                 continue;
             }
-            let entries = run_entries(self.content(&run.hash)).unwrap().iter().map(decode_entry);
-            found.extend(entries.filter(|entry| keys.contains(&entry.key)));
+            let probes = search.probes.iter().filter(|probe| search.at_any_time.is_some() || covered.contains(probe));
+            let ids = decode_ids(run_entries(self.content(&run.hash)).unwrap());
+            found.extend(ids.filter(|id| probes.clone().any(|probe| probe.key == { id.entry }.key)));
         }
         search.findings(found, unreadable)
     }

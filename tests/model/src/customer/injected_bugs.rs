@@ -297,6 +297,7 @@ fn bill_late_usage_now(run: &mut BillingRun, _: &Store) {
                 series: line.series,
                 meter,
                 bucket: None,
+                days: Vec::new(),
                 value,
                 records,
                 observations,

@@ -289,7 +289,7 @@ impl Case {
             };
             let value = parse_scaled(&exact::text(&counter.value), scale).map_err(|error| error.to_string())?;
             let records = counter.records;
-            counters.push(EngineCounter { series, meter, bucket, value, records, observations: &[] });
+            counters.push(EngineCounter { series, meter, bucket, value, records, observations: &[], days: &[] });
         }
 
         // The fold bills the whole cycle, starting from the drawn balances.

@@ -80,6 +80,7 @@ impl Counters {
             value: counted.value,
             records: counted.records,
             observations,
+            days: &[],
         })
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::exact::Exact;
 use super::record::Row;
 
 /// Whose an id is.
@@ -13,16 +14,24 @@ pub struct Owner {
     pub customer: u32,
 }
 
+/// A record as it was sent, and as its corrections have left it.
+#[derive(Clone, Debug)]
+pub struct KnownRecord {
+    pub row: Row,
+    /// `None` while it is retracted.
+    pub quantity: Option<Exact>,
+}
+
 /// All ids of a shard.
 #[derive(Clone, Debug, Default)]
-pub struct Ids(BTreeMap<(Owner, String), Row>);
+pub struct Ids(BTreeMap<(Owner, String), KnownRecord>);
 
 impl Ids {
-    pub fn get(&self, owner: &Owner, id: &str) -> Option<&Row> {
+    pub fn get(&self, owner: &Owner, id: &str) -> Option<&KnownRecord> {
         self.0.get(&(owner.clone(), id.to_owned()))
     }
 
-    pub fn remember(&mut self, owner: Owner, id: &str, row: Row) {
-        self.0.insert((owner, id.to_owned()), row);
+    pub fn remember(&mut self, owner: Owner, id: &str, record: KnownRecord) {
+        self.0.insert((owner, id.to_owned()), record);
     }
 }

@@ -8,16 +8,17 @@ use num_traits::Signed as _;
 use serde_json::{Value, json};
 
 use super::bill::{Bills, Whose, fold};
-use super::calendar::{Cycle, cycle_name, cycle_of, months, start_of, time_of};
+use super::calendar::{Cycle, DAY, cycle_name, cycle_of, months, start_of, time_of};
+use super::corrections::Effect;
 use super::currency::Exchange;
 use super::draft::CreditedCharges;
 use super::exact::{Exact, Total as _, exact, text as shown, whole};
 use super::homes::Homes;
-use super::ids::{Ids, Owner};
+use super::ids::{Ids, KnownRecord, Owner};
 use super::measure;
 use super::record::{Record, Row};
 use super::series::{Counter, Member, Series, in_force, is_summed, list, selects, text, without_attributes};
-use super::spread::{bucket_of, is_spread, parts};
+use super::spread::{bucket_of, daily_parts, is_spread};
 
 /// What one record is told.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +42,7 @@ struct CountedRecord {
     /// What its sender calls it.
     name: String,
     row: Row,
+    effect: Effect,
 }
 
 /// One hierarchy with all that was ever counted for it.
@@ -234,7 +236,7 @@ impl Root {
     }
 
     /// Counts a record or says why not.
-    fn count(&mut self, row: &Row, name: &str) -> Verdict {
+    fn count(&mut self, row: &Row, name: &str, effect: Option<Effect>) -> Verdict {
         let meter = match self.meter_of(&row.series) {
             Ok(meter) => meter.clone(),
             Err(reason) => return Verdict::Refused(reason),
@@ -242,37 +244,27 @@ impl Root {
         if let Err(reason) = check_sign(&meter, row).and_then(|()| self.late(row.start)) {
             return Verdict::Refused(reason);
         }
-        if self.takes_too_much(&meter, row, &exact(&row.quantity)) {
+        let effect = effect.unwrap_or_else(|| Effect::of(&meter, row));
+        if self.takes_too_much(&meter, row, &effect.value) {
             return Verdict::Refused("CORRECTION_TOO_LARGE");
         }
         self.accepted += 1;
-        Verdict::Accepted { late: self.add(&meter, row, name) }
+        Verdict::Accepted { late: self.add(&meter, row, name, effect) }
     }
 
-    /// Whether a correction would take a counter of a cycle that is not cut below zero. `quantity`: what of it is for
-    /// that counter.
-    fn takes_too_much(&self, meter: &Value, row: &Row, quantity: &Exact) -> bool {
-        let (cycle, zero) = (cycle_of(row.start), whole(0));
-        if row.corrects.is_none() || cycle < self.open {
-            return false;
-        }
-        let own = self.counted.iter().filter(|own| own.cycle == cycle && !own.late && own.row.series == row.series);
-        let bucket = |start: i64| measure::bucket_of(meter, start - start_of(cycle));
-        let of = |quantity: &Exact, corrects: bool| match text(&meter["aggregation"], "sum") {
-            "count" if *quantity < zero => whole(-1),
-            "count" => whole(1),
-            "unique" => whole(if corrects { -1 } else { 1 }),
-            _ => quantity.clone(),
-        };
-        let is_same = |own: &Row| match text(&meter["aggregation"], "sum") {
+    /// Whether a correction would take a day or a bucket of a cycle that is not cut below zero.
+    fn takes_too_much(&self, meter: &Value, row: &Row, change: &Exact) -> bool {
+        let cycle = cycle_of(row.start);
+        let bucket = |start: i64| (start.div_euclid(DAY), measure::bucket_of(meter, start - start_of(cycle)));
+        let is_same = |other: &Row| match text(&meter["aggregation"], "sum") {
             // Each value has a counter of its own.
-            "unique" => exact(&own.quantity).abs() == exact(&row.quantity).abs(),
-            _ => bucket(own.start) == bucket(row.start),
+            "unique" => exact(&other.quantity).abs() == exact(&row.quantity).abs(),
+            _ => bucket(other.start) == bucket(row.start),
         };
-        let counted = own.filter(|own| is_same(&own.row));
-        let before: Exact = counted.map(|own| of(&exact(&own.row.quantity), own.row.corrects.is_some())).total();
-        let taken = of(quantity, true);
-        taken < zero && before + taken < zero
+        let counted = self.counted.iter().filter(|other| other.cycle == cycle && other.row.series == row.series);
+        let before: Exact =
+            counted.filter(|other| !other.late && is_same(&other.row)).map(|other| &other.effect.value).total();
+        row.corrects.is_some() && cycle >= self.open && change.is_negative() && (before + change).is_negative()
     }
 
     /// Whether what is used at an instant is late; the error says that it does not count.
@@ -286,17 +278,10 @@ impl Root {
         if cycle > newest { Err("TOO_FAR_AHEAD") } else { Ok(cycle < self.open) }
     }
 
-    fn add(&mut self, meter: &Value, row: &Row, name: &str) -> bool {
-        let (cycle, open) = (cycle_of(row.start), self.open);
-        let late = cycle < open;
-        self.counted.push(CountedRecord {
-            cycle,
-            late,
-            open,
-            meter: meter.clone(),
-            name: name.to_owned(),
-            row: row.clone(),
-        });
+    fn add(&mut self, meter: &Value, row: &Row, name: &str, effect: Effect) -> bool {
+        let (cycle, open, late) = (cycle_of(row.start), self.open, cycle_of(row.start) < self.open);
+        let (meter, name, row) = (meter.clone(), name.to_owned(), row.clone());
+        self.counted.push(CountedRecord { cycle, late, open, meter, name, row, effect });
         late
     }
 
@@ -329,22 +314,20 @@ impl Root {
 
     /// The counters of a cycle of meters of sums and counts: in time and late apart.
     pub fn counters(&self, cycle: Cycle, late: bool) -> Vec<Counter> {
-        let mut found: BTreeMap<(Series, i64), (Exact, u64)> = BTreeMap::new();
+        let mut found: BTreeMap<(Series, i64), (Exact, i64)> = BTreeMap::new();
         let of_cycle = |counted: &&CountedRecord| (counted.cycle, counted.late) == (cycle, late);
         for counted in self.counted.iter().filter(of_cycle).filter(|counted| is_summed(&counted.meter)) {
             let bucket = bucket_of(&counted.meter, counted.row.start);
-            let counts = text(&counted.meter["aggregation"], "sum") == "count";
-            let quantity = exact(&counted.row.quantity);
-            let value = match counts {
-                true if quantity < whole(0) => whole(-1),
-                true => whole(1),
-                false => quantity,
-            };
-            let counter = found.entry((counted.row.series.clone(), bucket)).or_insert_with(|| (whole(0), 0));
-            counter.0 += value;
-            counter.1 += 1;
+            let counter = found.entry((counted.row.series.clone(), bucket)).or_default();
+            counter.0 += &counted.effect.value;
+            counter.1 += counted.effect.records;
         }
-        let counter = |((series, bucket), (value, records))| Counter { series, bucket, value, records };
+        let counter = |((series, bucket), (value, records)): (_, (_, i64))| Counter {
+            series,
+            bucket,
+            value,
+            records: records.max(0) as u64,
+        };
         found.into_iter().map(counter).collect()
     }
 
@@ -448,7 +431,7 @@ impl Ledger {
                 }
                 (None, _) if known.passed.contains(number) => Verdict::Duplicate,
                 (None, _) if self.has_ids(&key, row) => Verdict::Refused("PRODUCER_KIND"),
-                (None, _) => count(&mut self.roots, slot, row, &name),
+                (None, _) => count(&mut self.roots, slot, row, &name, None),
             };
             if matches!(verdict, Verdict::Refused(_)) {
                 refused.insert(*number);
@@ -503,24 +486,34 @@ impl Ledger {
         let Some(root) = self.roots.values().find(|root| root.slot == slot && root.names(account)) else {
             return Verdict::Refused("UNKNOWN_ACCOUNT");
         };
-        if let Err(reason) = root.meter_of(&row.series) {
-            return Verdict::Refused(reason);
-        }
+        let meter = match root.meter_of(&row.series) {
+            Ok(meter) => meter.clone(),
+            Err(reason) => return Verdict::Refused(reason),
+        };
         let Some(customer) = owner(&self.roots, slot, row) else { return Verdict::Refused("UNKNOWN_ACCOUNT") };
         let owner = Owner { slot, producer: producer.to_owned(), customer: customer.number };
         match self.ids.get(&owner, id) {
-            Some(first) if first == row => return Verdict::Duplicate,
+            Some(first) if first.row == *row => return Verdict::Duplicate,
             Some(_) => return Verdict::Refused("ID_REUSED"),
             None => {}
         }
-        let corrected = row.corrects.as_ref().and_then(|corrected| self.ids.get(&owner, corrected));
-        if corrected.is_some_and(|corrected| corrected.series != row.series) {
-            return Verdict::Refused("INVALID_VALUE");
+        let (mut dated, mut effect, mut corrected) = (row.clone(), None, None);
+        if let Some(name) = &row.corrects {
+            let Some(original) = self.ids.get(&owner, name) else { return Verdict::Refused("NOT_FOUND") };
+            let (change, quantity) = match Effect::on(original, &meter, row) {
+                Ok(result) => result,
+                Err(reason) => return Verdict::Refused(reason),
+            };
+            if meter["spread"] != "time" {
+                (dated.start, dated.end) = (original.row.start, original.row.start);
+            }
+            (effect, corrected) = (Some(change), Some((name, KnownRecord { quantity, ..original.clone() })));
         }
-        let verdict = count(&mut self.roots, slot, row, id);
+        let verdict = count(&mut self.roots, slot, &dated, id, effect);
         if matches!(verdict, Verdict::Accepted { .. }) {
             self.by_id.entry((slot, producer.to_owned())).or_default().insert(owner.customer);
-            self.ids.remember(owner, id, row.clone());
+            corrected.into_iter().for_each(|(name, record)| self.ids.remember(owner.clone(), name, record));
+            self.ids.remember(owner, id, KnownRecord { row: row.clone(), quantity: Some(exact(&row.quantity)) });
         }
         verdict
     }
@@ -535,17 +528,18 @@ fn owner<'r>(roots: &'r BTreeMap<String, Root>, slot: u16, row: &Row) -> Option<
     at(row.start).or_else(|| is_cut.then(|| at(row.end - 1))?)
 }
 
-fn count(roots: &mut BTreeMap<String, Root>, slot: u16, row: &Row, name: &str) -> Verdict {
+fn count(roots: &mut BTreeMap<String, Root>, slot: u16, row: &Row, name: &str, effect: Option<Effect>) -> Verdict {
     let account = &row.series.account;
     let known = roots.values().find(|root| root.slot == slot && root.names(account));
     if let Some(meter) = known.and_then(|root| root.meter_of(&row.series).ok().cloned())
         && is_spread(&meter, row.start, row.end)
     {
-        let verdict = count_spread(roots, slot, &meter, row, name);
+        let verdict =
+            count_spread(roots, slot, &meter, (row, name), effect.unwrap_or_else(|| Effect::of(&meter, row)).records);
         return verdict.map_or_else(Verdict::Refused, |late| Verdict::Accepted { late });
     }
     let owner = |root: &&mut Root| root.slot == slot && root.has_member(&row.series.account, row.start);
-    roots.values_mut().find(owner).map_or(Verdict::Refused("UNKNOWN_ACCOUNT"), |root| root.count(row, name))
+    roots.values_mut().find(owner).map_or(Verdict::Refused("UNKNOWN_ACCOUNT"), |root| root.count(row, name, effect))
 }
 
 /// All parts of a record that is spread, or none: each counts as one of its own time, with whoever has the account
@@ -554,8 +548,8 @@ fn count_spread(
     roots: &mut BTreeMap<String, Root>,
     slot: u16,
     meter: &Value,
-    row: &Row,
-    name: &str,
+    (row, name): (&Row, &str),
+    records: i64,
 ) -> Result<bool, &'static str> {
     let account = &row.series.account;
     owner(roots, slot, row).ok_or("UNKNOWN_ACCOUNT")?;
@@ -563,23 +557,27 @@ fn count_spread(
     let moves: Vec<i64> =
         roots.values().filter(|root| root.slot == slot).flat_map(|root| root.moves(account)).collect();
     let mut indexes = Vec::new();
-    for (at, part) in parts(meter, &exact(&row.quantity), (row.start, row.end), &moves)? {
+    for (at, value, is_first) in daily_parts(meter, &exact(&row.quantity), (row.start, row.end), &moves)? {
         let owner = roots.values().find(|root| root.slot == slot && root.has_member(account, at));
         let owner = owner.ok_or("UNKNOWN_ACCOUNT")?;
         owner.late(at)?;
-        indexes.push((text(&owner.hierarchy["customer"], "").to_owned(), at, part));
+        indexes.push((
+            text(&owner.hierarchy["customer"], "").to_owned(),
+            at,
+            Effect { value, records: if is_first { records } else { 0 } },
+        ));
     }
     if indexes
         .iter()
-        .any(|(root, at, part)| roots[root].takes_too_much(meter, &Row { start: *at, ..row.clone() }, part))
+        .any(|(root, at, part)| roots[root].takes_too_much(meter, &Row { start: *at, ..row.clone() }, &part.value))
     {
         return Err("CORRECTION_TOO_LARGE");
     }
     let mut late = false;
     for (index, (root, at, part)) in indexes.into_iter().enumerate() {
-        let own = Row { start: at, end: at, quantity: shown(&part), ..row.clone() };
+        let own = Row { start: at, end: at, quantity: shown(&part.value), ..row.clone() };
         let root = roots.get_mut(&root).expect("found just before");
-        late |= root.add(meter, &own, name);
+        late |= root.add(meter, &own, name, part);
         // To its sender it is one record.
         root.accepted += usize::from(index == 0);
     }

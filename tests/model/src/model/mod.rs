@@ -7,6 +7,7 @@ pub mod calendar;
 pub mod charge;
 pub mod clauses;
 pub mod contract;
+mod corrections;
 pub mod currency;
 pub mod draft;
 pub mod exact;

@@ -56,6 +56,32 @@ pub fn parts(
     Ok(parts)
 }
 
+/// The [`parts`], with those of a monthly meter divided into days. Each says whether it is the first of its part.
+pub fn daily_parts(
+    meter: &Value,
+    quantity: &Exact,
+    (start, end): (i64, i64),
+    moves: &[i64],
+) -> Result<Vec<(i64, Exact, bool)>, &'static str> {
+    let mut days = Vec::new();
+    for (from, part) in parts(meter, quantity, (start, end), moves)? {
+        let ends = moves.iter().copied().chain([start_of(cycle_of(from) + 1)]);
+        let (until, first) = (ends.filter(|at| *at > from).fold(end, i64::min), days.len());
+        let by =
+            |at: i64| rounded_by(&(&part * ratio(at.clamp(from, until) - from, until - from)), scale_of(meter), "down");
+        for day in (from / DAY..=(until - 1) / DAY).filter(|_| text(&meter["bucket"], "month") == "month") {
+            let share = by((day + 1) * DAY) - by(day * DAY);
+            if !share.is_zero() {
+                days.push(((day * DAY).max(from), share, days.len() == first));
+            }
+        }
+        if days.len() == first {
+            days.push((from, part, true));
+        }
+    }
+    Ok(days)
+}
+
 /// Counters with those parts of records that lie in a cycle.
 pub fn counted(
     counters: &[Counter],

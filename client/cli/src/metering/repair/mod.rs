@@ -5,6 +5,7 @@
 
 mod backfill;
 mod history;
+mod peaks;
 mod plan;
 mod retract;
 mod selection;

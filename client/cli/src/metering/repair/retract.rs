@@ -8,10 +8,11 @@ use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ArchivedRecord, Hierarchy, UsageRow};
 use reckoner_shard::base::money::Quantity;
-use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::pricing::catalogue::{Catalogue, Meter};
 use reckoner_shard::usage::segment::PROPERTIES_BYTES_MAX;
 
 use super::history::{History, describe, name_of, parsed};
+use super::peaks::{Peaks, is_peak};
 use super::plan::{self, Effect, Plan, Planner, Skip};
 use super::selection::{Selection, catalogue, gap};
 use super::sending::{Repair, record_like};
@@ -135,6 +136,8 @@ impl Planner for Retraction<'_> {
         selected.iter().try_for_each(|row| check_retractable(row, &catalogue))?;
 
         let history = History::load(client, customer, selected).await?;
+        let (mut peaks, mut totals) =
+            (Peaks::load(client, customer, &history).await?, record_totals(&history, &catalogue)?);
         // In reverse order, no counter passes through a value below zero.
         for row in history.with_corrections()?.iter().rev().map(|position| &history.rows[position]) {
             if history.retractions.contains_key(&row.position) {
@@ -142,9 +145,13 @@ impl Planner for Retraction<'_> {
             } else if self.is_newer(row) && !self.arguments.include_newer {
                 plan.skip(Skip::Newer);
             } else {
-                let quantity = Some(negated(row, &row.counted)?);
+                let origin = history.origin(row.position);
+                let (mut record, change) = opposite(row, origin, totals.get_mut(&origin.position))?;
+                if is_peak(row) {
+                    peaks.retract(row, &mut record);
+                }
+                let quantity = Some(change).filter(|_| !is_peak(row));
                 let effect = Effect { cycle: parsed(row, &row.cycle)?, meter: row.meter.clone(), quantity };
-                let mut record = opposite(row)?;
                 record.properties = with_fingerprint(&record.properties, &self.fingerprint);
                 plan.add(record, effect);
             }
@@ -165,8 +172,10 @@ fn check_retractable(row: &ArchivedRecord, catalogue: &Catalogue) -> Result<(), 
     const CREDIT: &str = "select other meters with --meter, and issue a credit note for this one";
     const CORRECT: &str = "select other meters with --meter, and send a correcting record for this one";
     let (name, meter) = (&row.meter, catalogue.meter_by_id(&row.meter).map(|index| catalogue.meter(index)));
-    let why = if !["sum", "count"].contains(&row.aggregation.as_str()) {
-        format!("meter {name} is a `{}` meter, and not a `sum` or `count` meter; {CREDIT}", row.aggregation)
+    let why = if !["sum", "count", "maximum"].contains(&row.aggregation.as_str()) {
+        format!("meter {name} is a `{}` meter, and not a `sum`, `count` or `maximum` meter; {CREDIT}", row.aggregation)
+    } else if is_peak(row) && !row.corrects.is_empty() && Repair::Retract.source_of(row).is_none() {
+        format!("it corrects a peak of meter {name}; {CORRECT}")
     } else if row.spreads {
         format!("meter {name} spreads its records over time; {CORRECT}")
     } else if row.restated {
@@ -181,19 +190,86 @@ fn check_retractable(row: &ArchivedRecord, catalogue: &Catalogue) -> Result<(), 
     Err(Error::invalid(format!("cannot retract {}: {why}", describe(row))))
 }
 
-/// The meter's rules for each record are symmetric, so the opposite of what was sent counts the opposite.
-fn opposite(row: &ArchivedRecord) -> Result<UsageRow, Error> {
-    let mut record = record_like(row, Repair::Retract.id(row, &row.meter));
+/// A record with the corrections that still count.
+struct RecordTotal<'c> {
+    meter: &'c Meter,
+    sent: Quantity,
+    counted: Quantity,
+}
+
+impl RecordTotal<'_> {
+    /// The quantity that the meter counts for the total.
+    fn rounded(&self) -> Quantity {
+        let unit = Quantity::ONE.0 / 10_i128.pow(self.meter.scale);
+        self.meter
+            .each_record
+            .as_ref()
+            .map_or(self.sent, |rules| Quantity(rules.counted(self.sent.0 / unit).saturating_mul(unit)))
+    }
+}
+
+/// By the position of each record of a `sum` meter. Older releases rounded a correction apart from its record, and
+/// such a record has no total.
+fn record_totals<'c>(history: &History, catalogue: &'c Catalogue) -> Result<HashMap<u64, RecordTotal<'c>>, Error> {
+    let mut totals = HashMap::new();
+    for row in
+        history.rows.values().filter(|row| row.aggregation == "sum" && !history.retractions.contains_key(&row.position))
+    {
+        let origin = history.origin(row.position);
+        let Some(meter) = catalogue.meter_by_id(&row.meter).filter(|_| origin.corrects.is_empty()) else { continue };
+        let new = RecordTotal { meter: catalogue.meter(meter), sent: Quantity::ZERO, counted: Quantity::ZERO };
+        let total = totals.entry(origin.position).or_insert(new);
+        total.sent.0 += sent_of(row)?.0;
+        total.counted.0 += parsed::<Quantity>(row, &row.counted)?.0;
+    }
+    // A correction that is retracted alone leaves the rounding of the later ones in its retraction.
+    let retracted = history.retractions.keys().filter(|position| history.rows.contains_key(position));
+    let retracted = BTreeSet::from_iter(retracted.map(|position| history.origin(*position).position));
+    totals.retain(|position, total| total.rounded() == total.counted || retracted.contains(position));
+    Ok(totals)
+}
+
+/// The value that a row's meter counts, as it was sent.
+fn sent_of(row: &ArchivedRecord) -> Result<Quantity, Error> {
+    parsed(row, if row.amount.is_empty() { &row.quantity } else { &row.amount })
+}
+
+/// The correction that takes a row off its `origin`, and the change in the counter.
+fn opposite(
+    row: &ArchivedRecord,
+    origin: &ArchivedRecord,
+    total: Option<&mut RecordTotal<'_>>,
+) -> Result<(UsageRow, Quantity), Error> {
+    let (mut record, mut change) = (record_like(row, Repair::Retract.id(row, &row.meter)), negated(row, &row.counted)?);
     record.quantity = match negated(row, &row.quantity)? {
-        // A `count` meter subtracts only a record below zero.
-        Quantity::ZERO if row.aggregation == "count" => "-1".to_owned(),
-        quantity => quantity.to_string(),
-    };
+        // A `count` meter goes by the sign.
+        quantity if row.aggregation == "count" => {
+            Quantity(change.0.signum() * if quantity.is_zero() { Quantity::ONE.0 } else { quantity.0.abs() })
+        }
+        quantity => quantity,
+    }
+    .to_string();
     if !row.amount.is_empty() {
         record.amount = Some(negated(row, &row.amount)?.to_string());
     }
-    record.corrects = Some(name_of(row)).filter(|name| !name.is_empty()).or_else(|| Some(record.id.clone()));
-    Ok(record)
+
+    let was = match total {
+        Some(total) => {
+            let (was, counted) = (total.sent, total.rounded());
+            total.sent.0 -= sent_of(row)?.0;
+            change = Quantity(total.rounded().0 - counted.0);
+            was
+        }
+        None => sent_of(row)?.max(Quantity::ZERO),
+    };
+    record.was = Some(was.to_string());
+    record.corrects = Some(name_of(origin))
+        .filter(|name| !name.is_empty() && origin.corrects.is_empty())
+        .or_else(|| Some(record.id.clone()));
+    if !origin.id.is_empty() && origin.corrects.is_empty() {
+        record.corrects_producer.clone_from(&origin.producer);
+    }
+    Ok((record, change))
 }
 
 fn negated(row: &ArchivedRecord, decimal: &str) -> Result<Quantity, Error> {

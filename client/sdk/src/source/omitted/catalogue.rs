@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use reckoner_shard::contract::document::ClauseDocument;
+use reckoner_shard::contract::shared::document::InitialSubscriptionDocument;
 use reckoner_shard::pricing::document::{Aggregation, CatalogueDocument, MeterDocument};
 use reckoner_shard::pricing::document_fee::{FeePeriod, Prorate};
 use reckoner_shard::pricing::document_plan::PlanDocument;
@@ -194,6 +195,7 @@ pub fn complete_shared<'t>(
         if let Some(keys) = &keys.of_shared(terms) {
             let previous = previous.filter(|known| known.name == terms.name);
             complete_shared_floors(terms, keys, previous.as_ref(), notes);
+            complete_shared_subscriptions(terms, keys, previous.as_ref());
             previous.into_iter().for_each(|previous| complete_terms(terms, keys, &previous, notes));
         }
         known.insert(terms.key(), terms);
@@ -208,6 +210,22 @@ fn complete_shared_floors(terms: &mut SharedTerms, keys: &Keys<'_>, previous: Op
         terms.fields.insert("clauses".into(), json!(clauses));
     }
     notes.add_kept(&terms.to_string(), &kept);
+}
+
+fn complete_shared_subscriptions(terms: &mut SharedTerms, keys: &Keys<'_>, previous: Option<&SharedTerms>) {
+    let read = |terms: &SharedTerms| {
+        let list = terms.fields.get("subscriptions");
+        list.and_then(|list| Vec::<InitialSubscriptionDocument>::deserialize(list).ok()).unwrap_or_default()
+    };
+    let (stated, known) = (read(terms), previous.map(read).unwrap_or_default());
+    let mut subscriptions = stated.clone();
+    for new in subscriptions.iter_mut().filter(|new| keys.entry_omits("subscriptions", &new.id, "at_once")) {
+        new.at_once =
+            new.sku.is_none() && known.iter().find(|known| known.id == new.id).is_none_or(|known| known.at_once);
+    }
+    if subscriptions != stated {
+        terms.fields.insert("subscriptions".into(), json!(subscriptions));
+    }
 }
 
 /// Empty if they cannot be read, which the check of the catalogue reports.

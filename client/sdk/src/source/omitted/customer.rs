@@ -1,6 +1,6 @@
 //! The omitted keys of hierarchies and contracts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use reckoner_shard::account::document::{AccountDocument, HierarchyDocument};
 use reckoner_shard::base::id::AccountId;
@@ -61,6 +61,7 @@ impl CustomerVersions {
         }
         complete_floors(&mut contract.clauses, keys, previous.map_or(&[], |known| &known.clauses), &mut kept);
         notes.add_kept(&subject, &kept);
+        self.complete_subscriptions(contract, keys);
         match previous {
             Some(ended) if ended.until.is_some_and(|until| until <= effective) => renew(contract, keys, ended, notes),
             Some(previous) => amend(contract, keys, previous, notes),
@@ -73,6 +74,22 @@ impl CustomerVersions {
         continue_successions(contract);
         end_replaced(contract);
         prorate_limits(contract, keys);
+    }
+
+    /// A known subscription is billed as before.
+    fn complete_subscriptions(&self, contract: &mut ContractDocument, keys: &Keys<'_>) {
+        let known = self.contracts.iter().flat_map(|known| &known.subscriptions);
+        let known = BTreeMap::from_iter(known.map(|subscription| (&subscription.id, subscription)));
+        for subscription in &mut contract.subscriptions {
+            let known = known.get(&subscription.id);
+            if keys.entry_omits("subscriptions", &subscription.id, "at_once") {
+                subscription.at_once = subscription.sku.is_none() && known.is_none_or(|known| known.at_once);
+            }
+            if keys.entry_omits("subscriptions", &subscription.id, "by_plan_month") {
+                subscription.by_plan_month =
+                    subscription.plan.is_some() && known.is_none_or(|known| known.by_plan_month);
+            }
+        }
     }
 }
 

@@ -16,6 +16,7 @@ use reckoner_shard::account::document::{Close, Grace};
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::profile::{CustomerProfile, ProfileChange};
 use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::rules::Feature;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done, Enrolment, SignUpDates};
 use reckoner_shard::machine::customers::enrolment::ENROLMENTS_MAX;
@@ -23,6 +24,7 @@ use reckoner_shard::placement::slot_of;
 
 use super::import_dates::{DateReader, RowDates};
 use super::import_terms::{Terms, TermsTable};
+use crate::apply::upgrade;
 use crate::base::error::{ApiError, refusal_out};
 use crate::gate::caller::{self, Caller};
 use crate::gate::grant::allows;
@@ -47,17 +49,11 @@ struct NewCustomer {
 /// Customers of one shard, by the position of their terms and by their first cycle and time zone.
 type Groups = BTreeMap<(usize, CycleId, Option<String>), Vec<NewCustomer>>;
 
-/// Signs one customer up. Returns whether it is new, and any warnings.
-pub async fn one(
-    context: &Arc<Context>,
-    caller: &Caller,
-    row: CreateCustomerRequest,
-) -> Result<(bool, Vec<String>), ApiError> {
+/// Signs one customer up. Returns whether it is new.
+pub async fn one(context: &Arc<Context>, caller: &Caller, row: CreateCustomerRequest) -> Result<bool, ApiError> {
     let mut request = ImportCustomersRequest::default();
     request.rows.push(row);
-    let (mut verdicts, warnings) = create(context, caller, &request, true).await?;
-    let is_new = verdicts.remove(0)?;
-    Ok((is_new, if is_new { warnings } else { Vec::new() }))
+    Ok(create(context, caller, &request, true).await?.remove(0)?)
 }
 
 /// Imports rows without profiles or plans.
@@ -80,7 +76,7 @@ pub async fn many(
     caller: &Caller,
     request: ImportCustomersRequest,
 ) -> Result<SignUpReply, ApiError> {
-    let (verdicts, _) = create(context, caller, &request, false).await?;
+    let verdicts = create(context, caller, &request, false).await?;
     let refused = verdicts.iter().filter(|verdict| verdict.is_err()).count() as u32;
     let customers = (1..).zip(request.rows).zip(verdicts).map(|((line, row), verdict)| {
         let word = verdict.as_ref().map_or("refused", |is_new| if *is_new { "created" } else { "same" });
@@ -95,10 +91,11 @@ async fn create(
     caller: &Caller,
     request: &ImportCustomersRequest,
     is_single: bool,
-) -> Result<(Vec<Verdict>, Vec<String>), ApiError> {
+) -> Result<Vec<Verdict>, ApiError> {
     admit(context, caller, request)?;
     let (mut table, map) = (TermsTable::new(context, &request.contracts).await?, shard_client::map(context)?);
-    let (dates, mut warnings) = (DateReader::new(caller::now(context), is_single), Vec::new());
+    let dates = DateReader::new(caller::now(context), is_single);
+    let has_plan_months = upgrade::is_supported(context, Feature::PlanMonths).await;
 
     // Rows are sorted by shard, and each of their terms is checked once.
     let mut verdicts: Vec<Verdict> = vec![Ok(true); request.rows.len()];
@@ -109,9 +106,9 @@ async fn create(
             caller.check_customer(&row.customer)?;
             let (fields, terms) = (sign_up_fields(row)?, terms_of(row, request)?);
             let (profile, catalogue) = (CustomerProfile::default().changed(&fields)?, table.catalogue(terms).await?);
-            let mut start = dates.read(row, or(&row.since, &request.since), &catalogue)?;
-            warnings.extend(start.warning.take());
-            let terms = table.position_of(terms, catalogue, start.first, profile).await?;
+            let start = dates.read(row, or(&row.since, &request.since), &catalogue)?;
+            let by_plan_month = has_plan_months && (start.needs_plan_months || !row.contract.is_empty());
+            let terms = table.position_of(Terms { by_plan_month, ..terms }, catalogue, start.first, profile).await?;
             Ok(((terms, start.first, start.zone.zone().map(str::to_owned)), NewCustomer { at, name, start, fields }))
         };
         match checked.await {
@@ -130,7 +127,7 @@ async fn create(
     for (at, verdict) in try_join_all(enrolled).await?.into_iter().flatten() {
         verdicts[at] = verdict.map_err(|own| Refusal::new(own.reason, caller.hide_others(&own.detail)));
     }
-    Ok((verdicts, warnings))
+    Ok(verdicts)
 }
 
 fn has_dates(rows: &[NewCustomer]) -> bool {
@@ -186,6 +183,7 @@ fn terms_of<'r>(row: &'r CreateCustomerRequest, request: &'r ImportCustomersRequ
         plan: &row.plan,
         seats: &row.seats,
         at_once: row.at_once,
+        by_plan_month: false,
         wave: row.wave.trim(),
         cycles,
     })

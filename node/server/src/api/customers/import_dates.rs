@@ -9,12 +9,13 @@ use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
+use reckoner_shard::contract::plan_months::needs_plan_months;
 use reckoner_shard::contract::subscription::PlanSubscription;
 use reckoner_shard::contract::timeline::timeline;
 use reckoner_shard::machine::command::SignUpDates;
-use reckoner_shard::machine::customers::enrolment::sign_up_warning;
 use reckoner_shard::pricing::active::Span;
 use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::pricing::document_plan::PlanAnchor;
 use reckoner_shard::pricing::sign_up::BillingDay;
 
 /// How far ahead a customer may begin: its first cycle never changes, so a mistyped year would take its name for good.
@@ -29,13 +30,13 @@ pub(super) struct RowDates {
     /// The day within that cycle, from 1.
     pub day: u8,
     pub dates: SignUpDates,
-    pub warning: Option<String>,
+    pub needs_plan_months: bool,
 }
 
 /// Reads the dates of one call's rows.
 pub(super) struct DateReader {
     now: Timestamp,
-    /// A single sign-up starts today by default, and can have a warning.
+    /// A single sign-up starts today by default.
     is_single: bool,
 }
 
@@ -61,23 +62,27 @@ impl DateReader {
                 changes: Vec::new(),
                 restarts: None,
                 parent: None,
+                by_plan_month: false,
             };
             timeline(&plan, &Span { from: since, to: None }, catalogue, calendar)
         };
 
         // Data frames write a column of numbers with gaps as decimals.
-        let rule = given(&row.day)
-            .map(|day| day.strip_suffix(".0").unwrap_or(day))
-            .or(catalogue.sign_up.day.as_deref())
-            .unwrap_or("1")
-            .parse();
-        let rule = rule.map_err(|why| invalid(format!("{why}; {}", BillingDay::HELP)))?;
+        let rule =
+            given(&row.day).map(|day| day.strip_suffix(".0").unwrap_or(day)).or(catalogue.sign_up.day.as_deref());
+        let rule = rule.map(str::parse).transpose().map_err(|why| invalid(format!("{why}; {}", BillingDay::HELP)))?;
+        let versions = catalogue.plan(&row.plan);
+        let first_phase = if versions.is_empty() { None } else { phases(&Calendar::default()).first().copied() };
+        let [start_day, paid_day] =
+            [since, first_phase.map_or(since, |phase| phase.joined)].map(|day| day.date().day() as u8);
         let billing_day = match rule {
-            BillingDay::Fixed(day) => day,
-            BillingDay::Start => since.date().day() as u8,
-            BillingDay::FirstCharge => {
-                phases(&Calendar::default()).first().map_or(since, |phase| phase.joined).date().day() as u8
-            }
+            Some(BillingDay::Fixed(day)) => day,
+            Some(BillingDay::Start) => start_day,
+            Some(BillingDay::FirstCharge) => paid_day,
+            None if first_phase.is_none_or(|phase| phase.plan.anchor != PlanAnchor::Start) => 1,
+            // The trial would lie in a cycle from before the plan.
+            None if start_day < paid_day && versions[0].effective.cycle() == since.cycle() => start_day,
+            None => paid_day,
         };
         let calendar = Calendar::default().with_day(billing_day).map_err(invalid)?;
         let first = calendar.cycle_of(since);
@@ -86,7 +91,7 @@ impl DateReader {
             trial_until: trial_until.map(|day| (day.0 / DAY) as u32),
             names_zone: !row.zone.is_empty(),
             // A day that follows from today differs when the request is repeated tomorrow.
-            names_day: !row.day.is_empty() && (is_dated || matches!(rule, BillingDay::Fixed(_))),
+            names_day: !row.day.is_empty() && (is_dated || matches!(rule, Some(BillingDay::Fixed(_)))),
             names_at_once: row.at_once.is_some(),
         };
         Ok(RowDates {
@@ -94,7 +99,8 @@ impl DateReader {
             first,
             day: ((since.0 - calendar.start(first).0) / DAY + 1) as u8,
             dates,
-            warning: self.is_single.then(|| sign_up_warning(&phases(&calendar), catalogue, &calendar)).flatten(),
+            needs_plan_months: first_phase.is_some_and(|phase| phase.plan.anchor == PlanAnchor::Start)
+                && needs_plan_months(&phases(&calendar), catalogue, &calendar)?,
         })
     }
 

@@ -45,6 +45,8 @@ pub struct Terms<'r> {
     pub plan: &'r str,
     pub seats: &'r str,
     pub at_once: Option<bool>,
+    /// A plan may have tiers, and renew on another day than the customer's cycles.
+    pub by_plan_month: bool,
     pub wave: &'r str,
     pub cycles: (Close, Grace),
 }
@@ -157,8 +159,7 @@ impl<'r> TermsTable<'r> {
         catalogue: &Catalogue,
         first: CycleId,
     ) -> Result<Option<ContractDocument>, Refusal> {
-        let named =
-            (!terms.contract.is_empty()).then(|| self.contract_named(terms.contract, catalogue, first)).transpose()?;
+        let named = (!terms.contract.is_empty()).then(|| self.contract_named(terms, catalogue, first)).transpose()?;
         if terms.plan.is_empty() {
             let no_plan =
                 || Refusal::new(Reason::InvalidValue, "`seats` needs a `plan`; name the plan, or omit `seats`");
@@ -181,20 +182,31 @@ impl<'r> TermsTable<'r> {
             plan: Some(terms.plan.to_owned()),
             seats: (!terms.seats.is_empty()).then(|| terms.seats.to_owned()),
             from: Timestamp::FIRST,
-            at_once: terms.at_once.unwrap_or(catalogue.sign_up.at_once),
+            at_once: terms.at_once.or(catalogue.sign_up.at_once).unwrap_or(true),
+            by_plan_month: terms.by_plan_month,
             ..SubscriptionDocument::default()
         });
         Ok(Some(contract))
     }
 
     /// A contract of the request, or else a shared contract of the catalogue.
-    fn contract_named(&self, name: &str, catalogue: &Catalogue, first: CycleId) -> Result<ContractDocument, Refusal> {
+    fn contract_named(
+        &self,
+        terms: Terms<'_>,
+        catalogue: &Catalogue,
+        first: CycleId,
+    ) -> Result<ContractDocument, Refusal> {
+        let name = terms.contract;
         if let Some(contract) = self.contracts.get(name) {
             return Ok(contract.clone());
         }
         if let Some(version) = contract_at(&catalogue.shared, name, first) {
             let shared = SharedContractDocument::read(version, ANY_CUSTOMER);
-            return Ok(shared.map_err(|why| Refusal::new(Reason::InvalidDocument, why))?.template());
+            let mut template = shared.map_err(|why| Refusal::new(Reason::InvalidDocument, why))?.template();
+            for subscription in template.subscriptions.iter_mut().filter(|subscription| subscription.plan.is_some()) {
+                subscription.by_plan_month = terms.by_plan_month;
+            }
+            return Ok(template);
         }
 
         let known: Vec<&str> = self.contracts.keys().map(String::as_str).collect();

@@ -38,11 +38,13 @@ impl Profiles for ProfilesService {
         let (caller, row) = caller::split(request)?;
         let root = wire::account_in(&row.customer)?;
         let profile = sign_up_fields(&row).and_then(|fields| CustomerProfile::default().changed(&fields));
-        let (is_new, warnings) = import::one(&self.0, &caller, row).await?;
+        let is_new = import::one(&self.0, &caller, row).await?;
         Ok(Response::new(match profile.ok().filter(|_| is_new) {
-            Some(profile) => {
-                ProfileReply { verdict: "created".to_owned(), profile: Some(profile_out(&root, profile)), warnings }
-            }
+            Some(profile) => ProfileReply {
+                verdict: "created".to_owned(),
+                profile: Some(profile_out(&root, profile)),
+                warnings: Vec::new(),
+            },
             None => self.reply(&root, "same").await?,
         }))
     }

@@ -137,12 +137,18 @@ async fn prepare(
     let (hierarchy, cycles) = (view.hierarchy(root)?, view.cycles(root)?);
     let today = today(context, &hierarchy);
     let day = day_in("from", &wanted.from)?.unwrap_or(today);
-    let (request, cycle) = (request_in(wanted, day)?, hierarchy.calendar.cycle_of(day));
+    let (mut request, cycle) = (request_in(wanted, day)?, hierarchy.calendar.cycle_of(day));
 
     // A day far ahead is priced from the newest cycle that counts.
     let catalogue = newest_catalogue(context, &view, &hierarchy).await?;
     let counting = cycles.counting(view.stamp).last().unwrap_or(cycles.open);
     let source = billing::source(context, &view, root, cycle.clamp(cycles.open, counting), FoldScope::Quote).await?;
+    if let (SubscriptionRequest::Start(new), None) = (&mut request, wanted.at_once) {
+        let plans = source.fold.contract.iter().flat_map(|rated| rated.contract.plans()).map(|(known, _)| known);
+        let related = plans.filter(|known| known.name() == new.parent.as_ref().unwrap_or(&new.id));
+        let inherited = related.max_by_key(|known| known.span.from).map(|known| known.at_once);
+        new.at_once = inherited.or(catalogue.sign_up.at_once).unwrap_or(true);
+    }
     let is_over = cycle < hierarchy.calendar.cycle_of(today);
     catalogues_of(context, &view).await;
     let (blobs, root, is_paid_first) = (context.catalogues.clone(), root.clone(), wanted.after_payment);
@@ -285,7 +291,7 @@ fn request_in(wanted: &WireRequest, day: Timestamp) -> Result<SubscriptionReques
         ("account", !wanted.account.is_empty(), &["start"]),
         ("trial_until", !wanted.trial_until.is_empty(), &["start", "change"]),
         ("parent", !wanted.parent.is_empty(), &["start"]),
-        ("at_once", wanted.at_once, &["start"]),
+        ("at_once", wanted.at_once == Some(true), &["start"]),
     ];
     if let Some((name, _, actions)) =
         fields.iter().find(|(_, is_given, actions)| *is_given && !actions.contains(&action))
@@ -304,7 +310,7 @@ fn request_in(wanted: &WireRequest, day: Timestamp) -> Result<SubscriptionReques
         "start" if plan.is_none() => return Err(ApiError::invalid("a plan is required to start a subscription")),
         "start" => {
             let account = text(&wanted.account).map(|own| wire::account_in(&own)).transpose()?;
-            let (parent, at_once) = (text(&wanted.parent), wanted.at_once);
+            let (parent, at_once) = (text(&wanted.parent), wanted.at_once.unwrap_or_default());
             let own = SubscriptionDocument {
                 id,
                 account,

@@ -7,9 +7,9 @@ use reckoner_sdk::proto::rpc::bills::Bills;
 use reckoner_sdk::proto::{
     AllowanceReply, AllowanceRequest, Bill, BillsReply, CloseAllRequest, CloseProgress, CloseReply, CloseRequest,
     EstimateRequest, ExplainReply, ExplainRequest, ExportRequest, FilePart, GetUsageReply, GetUsageRequest,
-    ListBillsReply, ListBillsRequest, ListSubscriptionsReply, ListSubscriptionsRequest, OverviewReply, OverviewRequest,
-    PartiesReply, PartiesRequest, PrintRequest, QueryUsageReply, QueryUsageRequest, RefundRequest, ShowBillsRequest,
-    SubscriptionReply, SubscriptionRequest,
+    IssueRequest, ListBillsReply, ListBillsRequest, ListSubscriptionsReply, ListSubscriptionsRequest, OverviewReply,
+    OverviewRequest, PartiesReply, PartiesRequest, PrintRequest, QueryUsageReply, QueryUsageRequest, RefundRequest,
+    ShowBillsRequest, SubscriptionReply, SubscriptionRequest,
 };
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -116,12 +116,12 @@ impl Bills for BillsService {
         Ok(Response::new(close::one(&self.0, &root, cycle, deadline).await?))
     }
 
-    async fn issue(&self, request: Request<CloseRequest>) -> Result<Response<CloseReply>, Status> {
+    async fn issue(&self, request: Request<IssueRequest>) -> Result<Response<CloseReply>, Status> {
         let deadline = deadline_of(request.metadata());
         let request = request.into_inner();
         let root = wire::account_in(&request.customer)?;
         let cycle = wire::cycle_named(&request.cycle)?;
-        Ok(Response::new(close::extra(&self.0, &root, cycle, deadline).await?))
+        Ok(Response::new(close::extra(&self.0, &root, (cycle, &request.credit_notes), deadline).await?))
     }
 
     async fn refund(&self, request: Request<RefundRequest>) -> Result<Response<CloseReply>, Status> {

@@ -10,16 +10,17 @@ use reckoner_sdk::proto::{CloseReply, Freshness as WireFreshness, RefundRequest}
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::rules::Rules;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::adjustments::refund::{check_line, check_service};
 use reckoner_shard::billing::invoicing::cycle::{BillingRun, Late, Status};
-use reckoner_shard::billing::invoicing::kind::{Cause, Kind, Refund};
+use reckoner_shard::billing::invoicing::kind::{Cause, CreditedUsage, Kind, Refund};
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 use tokio::time::{Instant, sleep};
 
-use super::{credited_usage, issued, numbers};
+use super::{issued, numbers};
 use crate::api::wire;
 use crate::apply::upgrade::is_behind;
 use crate::base::error::ApiError;
@@ -53,10 +54,21 @@ pub async fn one(
 pub async fn extra(
     context: &Arc<Context>,
     root: &AccountId,
-    cycle: CycleId,
+    (cycle, credit_notes): (CycleId, &str),
     deadline: Instant,
 ) -> Result<CloseReply, ApiError> {
-    let run = Command::StartBillingRun { root: root.clone(), cycle, cause: Cause::Asked };
+    let cause = match credit_notes {
+        "" => Cause::Asked,
+        "same" => Cause::Decided(CreditedUsage::Same),
+        "separate" => Cause::Decided(CreditedUsage::Separate),
+        _ => return Err(ApiError::invalid("`credit_notes` must be `same` or `separate`")),
+    };
+    if cause != Cause::Asked
+        && !Rules::of(read_upgraded(context, root, deadline).await?.view.machine).holds_credited_usage
+    {
+        return Err(ApiError::invalid("`credit_notes` needs every node to run this release; finish the upgrade first"));
+    }
+    let run = Command::StartBillingRun { root: root.clone(), cycle, cause };
     match made(context, root, cycle, &run, deadline).await {
         // Nothing is left to bill. A call that is repeated after its answer was lost must not look like a failure.
         Err(ApiError::Refused(refusal)) if refusal.reason == Reason::CycleClosed => {
@@ -177,7 +189,6 @@ pub(super) async fn made(
         let out = |state: &str, bills| CloseReply {
             state: state.to_owned(),
             bills,
-            warning: None,
             unpriced_series: view.unpriced_series(root, cycle),
             grace_until_ns: grace_end(view, root, cycle).filter(|_| ended_grace),
             position: Some(wire::position_out(*shard, *position, context.meta.state().epoch())),
@@ -204,7 +215,6 @@ pub(super) async fn made(
         if is_made && (!has_more || is_stuck || Instant::now() >= deadline) {
             let mut summaries = Vec::new();
             let mut bills = issued::of_cycle(context, view, root, cycle).await?;
-            let warning = credited_usage::warning(context, root, &bills, run).await?;
             bills.retain(|bill| bill.run == run || (run.is_none() && bill.kind == Kind::Shortfall));
             let later =
                 cycles.off_cycle.iter().map(|own| &own.run).filter(|own| own.cycle > cycle && own.cause == Cause::Late);
@@ -220,7 +230,7 @@ pub(super) async fn made(
             for bill in &bills {
                 summaries.push(issued::summary(context, root, bill).await?);
             }
-            return Ok(CloseReply { warning, ..out("issued", summaries) });
+            return Ok(out("issued", summaries));
         }
 
         // A timeout is not an error, since the close continues without the caller.

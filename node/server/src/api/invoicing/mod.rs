@@ -4,7 +4,6 @@ pub(super) mod allowance;
 mod bill_run;
 pub mod bills;
 pub(super) mod close;
-mod credited_usage;
 mod explain;
 mod invoice_list;
 pub(super) mod invoices;

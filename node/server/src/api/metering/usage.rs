@@ -19,6 +19,7 @@ use reckoner_shard::base::id::{ProducerId, ShardId};
 use reckoner_shard::base::rules::Feature;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done, FileProgress};
 use reckoner_shard::placement::slot_of;
+use reckoner_shard::usage::correction::{RecordReference, needs_record_states};
 use reckoner_shard::usage::segment::Batch;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
@@ -110,6 +111,14 @@ impl Usage for UsageService {
         usage::admit(&caller, request.rows.len())?;
         let (bytes, is_archived) = (prost::Message::encoded_len(&request), properties::are_kept(&self.0));
         let mut rows = Vec::from_iter(request.rows.into_iter().map(|row| Row::of_wire(row, is_archived)));
+        let has_details = |row: &&mut Row| {
+            let reference = row.record.as_ref().ok().and_then(|record| record.corrects.as_ref());
+            reference.is_some_and(|text| RecordReference::decode(text.as_bytes()).has_details())
+        };
+        let detailed = Vec::from_iter(rows.iter_mut().filter(has_details));
+        if !detailed.is_empty() && !is_supported(&self.0, Feature::RecordStates).await {
+            detailed.into_iter().for_each(|row| row.record = Err(needs_record_states()));
+        }
         if request.epoch.is_some() {
             rows.iter_mut().flat_map(|row| &mut row.record).for_each(|record| record.id.clear());
         }

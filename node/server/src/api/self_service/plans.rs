@@ -59,7 +59,7 @@ async fn prepare(
     let request = SubscriptionRequest { customer: choice.customer.clone(), expect: choice.expect.clone(), ..request };
     let preview = send(context, caller, SubscriptionRequest { dry_run: true, ..request.clone() }).await?;
     let after_payment = preview.due.parse::<Money>().is_ok_and(|due| due > Money::ZERO);
-    if after_payment && !request.at_once && !is_billed_at_once(context, &store, &request.id).await? {
+    if after_payment && request.at_once.is_none() && !is_billed_at_once(context, &store, &request.id).await? {
         return Err(ApiError::forbidden(
             "this change must be paid first, but the subscription is billed after each cycle (it lacks `at_once`); \
              ask the sender of your bills to make the change",
@@ -114,7 +114,7 @@ fn subscribe(
     }
     let today = store.today.date().to_string();
     let (from, trial_until) = (today.clone(), today);
-    Ok(SubscriptionRequest { id, action: "start".to_owned(), at_once: true, from, trial_until, ..request })
+    Ok(SubscriptionRequest { id, action: "start".to_owned(), at_once: Some(true), from, trial_until, ..request })
 }
 
 fn cancel_or_reinstate(

@@ -6,6 +6,7 @@ pub(crate) mod backup_schedule;
 pub mod clock_watch;
 pub(crate) mod disk_watch;
 pub mod document_sweep;
+pub mod id_filters;
 pub mod rebuild;
 pub mod replica_manager;
 pub(crate) mod upgrade;

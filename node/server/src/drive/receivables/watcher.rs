@@ -93,7 +93,7 @@ pub async fn follow_limits(context: Arc<Context>, shard: Shard, watch: Arc<Mutex
         for own in due {
             let view = shard.view(Some(own.slot)).await.map_err(|error| error.to_string())?.view;
             let now = shard.reading().map_or(time.now, |time| time.now);
-            let passed = workers::run(context.workers.as_ref(), move || limits_passed(&view, own.slot, now));
+            let passed = workers::run(context.workers.as_ref(), move || limits_crossed(&view, own.slot, now));
             let actions = passed.await.map_err(|lost| lost.to_string())?;
 
             // Webhooks tell of a limit at once.
@@ -193,22 +193,27 @@ async fn measure(
         };
         let (reading, learns) = (Measurement { cycle, value }, matches!(watch.rule, WatchRule::Burst { .. }));
         let told = watch.told.clone();
-        if learns || !watch.observe(&root, &reading, now).is_empty() || watch.told != told {
+        if learns || !watch.observe(&root, &reading, now, view.machine).is_empty() || watch.told != told {
             actions.push(SlotAction::Observe { root: root.clone(), name: watch.name, reading });
         }
     }
     Ok((records, actions))
 }
 
-/// The readings of a slot's limits that are passed and not told yet.
-fn limits_passed(view: &View, slot: Slot, now: Timestamp) -> Vec<SlotAction> {
+/// The readings of a slot's limits that were crossed in either direction.
+fn limits_crossed(view: &View, slot: Slot, now: Timestamp) -> Vec<SlotAction> {
     let passed = |root: &AccountId, mut watch: Watch| {
         let WatchRule::Limit { meter, .. } = &watch.rule else { return Ok(None) };
         let Some(cycle) = running_cycle(view, root, now)? else { return Ok(None) };
         let total = view.meter_total(root, cycle, meter).map_err(|why| why.detail)?;
         let reading = Measurement { cycle, value: MeasuredValue::Counter(total) };
-        let is_news = !watch.observe(root, &reading, now).is_empty();
-        Ok::<_, String>(is_news.then(|| SlotAction::Observe { root: root.clone(), name: watch.name, reading }))
+        let told = watch.told.clone();
+        watch.observe(root, &reading, now, view.machine);
+        Ok::<_, String>((watch.told != told).then(|| SlotAction::Observe {
+            root: root.clone(),
+            name: watch.name,
+            reading,
+        }))
     };
 
     let mut actions = Vec::new();

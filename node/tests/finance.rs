@@ -186,3 +186,8 @@ fn a_quote_is_the_bill() {
 fn calls_edit_holdings() {
     run("test_holdings");
 }
+
+#[test]
+fn usage_has_days_and_corrections_know_their_records() {
+    run("test_days");
+}

@@ -67,7 +67,9 @@ class EarlyUsageTest(unittest.TestCase):
 
     def test_it_is_given_up_after_15_minutes(self) -> None:
         client = self.client()
-        client.record("m", "typo", 1, id=1)
+        with self.assertRaisesRegex(TypeError, "needs its `time`"):
+            client.record("m", "typo", 1, id=1)
+        client.record("m", "typo", 1, id=1, time=client.now())
         client.flush()
         with self.assertLogs("reckoner") as logs, mock.patch("time.time", return_value=time.time() + 15 * 60):
             client.close()

@@ -7,7 +7,7 @@ import { Denied, ReckonerError, Unavailable } from "../dist/index.js";
 import { accepted, clientOf, failed, fakeNode, LIMIT } from "./fake.mjs";
 
 const allowed = { status: 200, json: { allowed: true } };
-const images = { account: "a&b", usage: { images: 10 }, id: "r7" };
+const images = { account: "a&b", usage: { images: 10 }, id: "r7", time: new Date() };
 const calls = (node) => node.requests.map(({ verb, url }) => `${verb} ${url}`);
 
 test("the work's quantity settles the event that was authorized", LIMIT, async (t) => {
@@ -61,4 +61,12 @@ test("usage that is allowed without a decision is still reported", LIMIT, async 
     await reckoner.flush();
     assert.deepEqual(node.ids(), ["r7", "r7"]);
   }
+});
+
+test("an id without its time is rejected", LIMIT, async (t) => {
+  const node = await fakeNode(t, allowed);
+  const { reckoner } = clientOf(t, node.url);
+  await assert.rejects(reckoner.authorize({ ...images, time: undefined }, assert.fail), TypeError);
+  assert.throws(() => reckoner.record("images", "a", 1, { id: "r8" }), TypeError);
+  assert.deepEqual(node.requests, []);
 });

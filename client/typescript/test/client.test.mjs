@@ -53,9 +53,9 @@ test("each rejection and each ignored field is reported, even if a callback fail
   const ignored = ["x", "x", "y"].map((name, at) => ({ index: 3 + at, verdict: "accepted", ignored: [name] }));
   const node = await fakeNode(t, accepted([...refused(0, 1, 2).json.events, ...ignored]));
   const { reckoner, logs } = clientOf(t, node.url);
-  reckoner.record("m", "a", 1, { id: 0, onRefused: () => assert.fail("thrown") });
-  reckoner.record("m", "a", 1, { id: 1, onRefused: async () => assert.fail("rejected") });
-  for (const id of [2, 3, 4, 5]) reckoner.record("m", "a", 1, { id });
+  reckoner.record("m", "a", 1, { id: 0, time: new Date(), onRefused: () => assert.fail("thrown") });
+  reckoner.record("m", "a", 1, { id: 1, time: new Date(), onRefused: async () => assert.fail("rejected") });
+  for (const id of [2, 3, 4, 5]) reckoner.record("m", "a", 1, { id, time: new Date() });
   await reckoner.flush();
   assert.deepEqual(logs.toSorted(), [
     "reckoner: meter m ignores these fields: x",
@@ -69,7 +69,7 @@ test("each rejection and each ignored field is reported, even if a callback fail
 test("close sends what a callback records into a full buffer", LIMIT, async (t) => {
   const node = await fakeNode(t, refused(0), accepted());
   const { reckoner } = clientOf(t, node.url, { buffer: 1 });
-  reckoner.record("m", "a", 1, { id: "first", onRefused: () => reckoner.record("m", "a", 1, { id: "second" }) });
+  reckoner.record("m", "a", 1, { id: "first", time: new Date(), onRefused: () => reckoner.record("m", "a", 1, { id: "second", time: new Date() }) });
   await reckoner.close();
   assert.deepEqual(node.ids(), ["first", "second"]);
 });
@@ -108,7 +108,7 @@ test("close gives up on a silent node, logs the loss and releases those who wait
 
 test("a process sends its records before it ends", LIMIT, async (t) => {
   const node = await fakeNode(t, failed(503), accepted());
-  const code = `await reckoner.recordOrWait("m", "a", 1, { id: 1 }); await reckoner.recordOrWait("m", "a", 1, { id: 2 });`;
+  const code = `await reckoner.recordOrWait("m", "a", 1, { id: 1, time: new Date() }); await reckoner.recordOrWait("m", "a", 1, { id: 2, time: new Date() });`;
   assert.equal((await program({ url: node.url, buffer: 1 }, code)).stderr, "");
   assert.deepEqual(node.ids(), ["1", "1", "2"]);
 });
@@ -133,7 +133,7 @@ test("the spool is left alone while its owner runs, and is sent after the owner 
 
 test("the spool of a killed process is sent, without its truncated line", LIMIT, async (t) => {
   const [node, spool] = [await fakeNode(t, accepted()), temporaryFolder(t)];
-  const code = `reckoner.record("m", "a", 1, { id: "kept" }); process.kill(process.pid, "SIGKILL");`;
+  const code = `reckoner.record("m", "a", 1, { id: "kept", time: new Date() }); process.kill(process.pid, "SIGKILL");`;
   await assert.rejects(program({ url: node.url, spool }, code), { signal: "SIGKILL" });
   appendFileSync(join(spool, readdirSync(spool)[0]), '\n{"specversion":"1.');
   await clientOf(t, node.url, { spool }).reckoner.flush();

@@ -39,7 +39,7 @@ test("flush reports it once, and close waits for the sign-up", LIMIT, async (t) 
 
 test("it is given up after 15 minutes", LIMIT, async (t) => {
   const { reckoner, logs } = await setUp(t);
-  reckoner.record("m", "typo", 1, { id: 1 });
+  reckoner.record("m", "typo", 1, { id: 1, time: new Date() });
   await reckoner.flush();
   const later = Date.now() + 15 * 60_000;
   t.mock.method(Date, "now", () => later);

@@ -41,7 +41,7 @@ for (const [name, code, status, records] of STOPS) {
 
 test("process.exit reports rejections and empties the spool", LIMIT, async (t) => {
   const [node, spool] = [await fakeNode(t, refused(1)), temporaryFolder(t)];
-  const code = `${record} reckoner.record("x", "a", 1, { id: "typo" }); process.exit();`;
+  const code = `${record} reckoner.record("x", "a", 1, { id: "typo", time: new Date() }); process.exit();`;
   assert.match((await program({ url: node.url, spool }, code)).stderr, /record typo was rejected: UNKNOWN_METER/);
   assert.deepEqual(readdirSync(spool), []);
 });

@@ -372,7 +372,7 @@ pub enum LevelWeigh {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Bucket {
-    /// One value for each billing cycle.
+    /// One value for each billing cycle, which also knows its days.
     #[default]
     Month,
     /// One value for each day.

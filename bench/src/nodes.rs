@@ -76,19 +76,19 @@ impl Drop for Process {
 impl Process {
     /// Starts one and waits until it listens.
     pub fn start(folder: PathBuf, listen: &str, join: &[String]) -> Result<Process> {
-        Process::launch(Command::new(std::env::current_exe()?), folder, listen, join, None)
+        Process::launch(Command::new(crate::process::server_program()?), folder, listen, join, None)
     }
 
     /// The same for a node that only gets the processor time that all others leave.
     pub fn start_behind(folder: PathBuf, listen: &str, join: &[String]) -> Result<Process> {
         let mut command = Command::new("chrt");
-        command.args(["--idle", "0"]).arg(std::env::current_exe()?);
+        command.args(["--idle", "0"]).arg(crate::process::server_program()?);
         Process::launch(command, folder, listen, join, None)
     }
 
     /// The same for a node that charges cards at a sandbox.
     pub fn start_paying(folder: PathBuf, listen: &str, join: &[String], sandbox: SocketAddr) -> Result<Process> {
-        Process::launch(Command::new(std::env::current_exe()?), folder, listen, join, Some(sandbox))
+        Process::launch(Command::new(crate::process::server_program()?), folder, listen, join, Some(sandbox))
     }
 
     fn launch(

@@ -3,6 +3,11 @@
 
 use std::fs;
 
+/// The program that runs the nodes: this one, or another build of it for a comparison.
+pub fn server_program() -> std::io::Result<std::path::PathBuf> {
+    std::env::var_os("BENCH_SERVER").map_or_else(std::env::current_exe, |path| Ok(path.into()))
+}
+
 /// CPU seconds (user and system) that a process and its finished threads have used.
 pub fn cpu_seconds(pid: u32) -> Option<f64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;

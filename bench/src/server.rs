@@ -40,7 +40,7 @@ impl Server {
 
     /// The same with clocks that begin at another time.
     pub fn start_at(nodes: u64, shards: u32, folder: &Path, now: Option<&str>) -> Result<Server> {
-        let mut child = Command::new(std::env::current_exe()?)
+        let mut child = Command::new(crate::process::server_program()?)
             .args([SERVER, "--nodes", &nodes.to_string(), "--shards", &shards.to_string(), "--folder"])
             .arg(folder)
             .args(now.map(|now| format!("--now={now}")))

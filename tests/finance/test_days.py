@@ -116,7 +116,7 @@ class Days(ClockTest):
                 self.use(meter, meter, quantity, day)
             self.node.run(f"subscriptions change triple --customer {meter} --from 2026-04-21 --settle time")
 
-        costs = self.request("GET /v1/customers/calls/costs?cycle=2026-04&by=day")["rows"]
+        costs = self.request("GET /v1/customers/calls/costs?cycle=2026-04&window=day")["rows"]
         self.assertEqual([(row["day"], Decimal(row["subtotal"])) for row in costs], [("2026-04-05", 100), ("2026-04-25", 90)])
         self.advance("2026-05-07")
         for meter, (_, amount) in cases.items():
@@ -179,7 +179,7 @@ class Days(ClockTest):
             self.node.run(f"bills refund --customer {name} --bill {name}-0001 --line 1 --amount 60 --reason Miscount")
             self.use(name, "calls", -400, "07-05", corrects="a")
         self.advance("2026-09-07")
-        self.assertEqual(self.node.run("work list", (2,)).count("--credit-notes"), 4)
+        self.assertEqual(self.node.run("work list").count("--credit-notes"), 4)
 
         # Of 120 with tax, the credit note returned 60, and the calls were worth 48.
         for name, correction in [("same", 0), ("separate", -48)]:
@@ -191,7 +191,7 @@ class Days(ClockTest):
             self.verify(name, "2026-07")
             self.node.run(f"bills void --customer {name} --bill {name}-0001 --reason Address")
             self.assertEqual(sum(self.payables(name)), 72 + correction)
-        self.node.run("work list")
+        self.assertNotIn("unbillable", self.node.run("work list"))
 
     def test_tiers_follow_the_months_of_a_plan(self):
         self.sign_up("aligned", since="2026-04-20", plan="pro")

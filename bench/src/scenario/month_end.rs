@@ -51,6 +51,9 @@ pub struct Options {
     pub accounts: u32,
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..))]
     pub nodes: u8,
+    /// Days on which each series has usage
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=30))]
+    pub days: u8,
 }
 
 /// Account `n` is named `c{n}`. A family is named after its first account.
@@ -70,13 +73,16 @@ struct ExpectedReceivables {
 /// Runs the scenario and prints one line of JSON.
 pub async fn run(options: &Options) -> Result<()> {
     let (folder, cycle) = (tempfile::tempdir()?, FIRST.parse::<CycleId>()?);
-    set_clocks(folder.path(), options.nodes, Timestamp(cycle.start().0 + 20 * DAY)).await?;
+    set_clocks(folder.path(), options.nodes, Timestamp(cycle.start().0 + 29 * DAY)).await?;
     let (nodes, client) = start(folder.path(), options.nodes).await?;
     let (customers, begun) = (Customers::of(options.accounts), Instant::now());
     apply(&client, "catalogue", POPULATION.catalogue(POPULATION.cents()).replacen("meters:", ISSUER, 1)).await?;
     customers.create(&client).await?;
     eprintln!("{} customers exist after {:.0?}", customers.count(), begun.elapsed());
-    customers.send_usage(&client, cycle).await?;
+    let before = cpu_seconds(&nodes);
+    customers.send_usage(&client, (cycle, options.days)).await?;
+    let usage_cpu = cpu_seconds(&nodes) - before;
+    let usage_bytes = nodes.iter().filter_map(|node| process::peak_rss_bytes(node.pid())).max();
     eprintln!("their usage is counted after {:.0?}", begun.elapsed());
 
     // The default grace period is five days.
@@ -91,6 +97,9 @@ pub async fn run(options: &Options) -> Result<()> {
         "accounts": options.accounts,
         "families": customers.families.len(),
         "nodes": options.nodes,
+        "days": options.days,
+        "usage_cpu_us_an_account": (usage_cpu / f64::from(options.accounts) * 1e7).round() / 1e1,
+        "usage_peak_mib": usage_bytes.map(|bytes| bytes >> 20),
         "seconds": seconds.round(),
         "cpu_us_an_account": (cpu / f64::from(options.accounts) * 1e7).round() / 1e1,
         "peak_mib": nodes.iter().filter_map(|node| process::peak_rss_bytes(node.pid())).max().map(|bytes| bytes >> 20),
@@ -142,7 +151,7 @@ impl Customers {
         Ok(())
     }
 
-    async fn send_usage(&self, client: &Client, cycle: CycleId) -> Result<()> {
+    async fn send_usage(&self, client: &Client, time: (CycleId, u8)) -> Result<()> {
         let customer_of = |account: u32| match self.families.partition_point(|family| family.start <= account) {
             0 => account,
             after => self.families[after - 1].start,
@@ -150,7 +159,7 @@ impl Customers {
         for accounts in parts(0..self.families.last().context("there is no family")?.end, ACCOUNTS_A_PRODUCER) {
             let producer = format!("usage {}", accounts.start);
             let usage = accounts.map(|account| (account, customer_of(account), quantities(account, 1).to_vec()));
-            POPULATION.send_usage(client, &producer, cycle, usage).await?;
+            POPULATION.send_usage(client, &producer, time, usage).await?;
         }
         Ok(())
     }

@@ -126,11 +126,12 @@ impl Population {
     }
 
     /// Sends usage as a new producer. Each item has the numbers of an account and its customer, and its quantities.
+    /// With several `days`, each quantity is divided over the cycle's first days.
     pub async fn send_usage(
         self,
         client: &Client,
         producer: &str,
-        cycle: CycleId,
+        (cycle, days): (CycleId, u8),
         usage: impl Iterator<Item = (u32, u32, Vec<i128>)>,
     ) -> Result<()> {
         let (producer, anybody) = (ProducerId::new(producer)?, AccountId::new("c0")?);
@@ -142,8 +143,12 @@ impl Population {
             let (account, slot) = (AccountId::new(&format!("c{account}"))?, slot_of(&format!("c{customer}")));
             for (place, quantity) in quantities.into_iter().enumerate() {
                 let key = SeriesKey { account: account.clone(), dimensions: keys[place].dimensions.clone() };
-                batcher.push(batcher.define(&key, slot, 0), quantity, self.time(cycle, place)).await?;
-                sent += 1;
+                let (series, until) = (batcher.define(&key, slot, 0), |day| quantity * i128::from(day) / i128::from(days));
+                for day in 0..days {
+                    let time = if days == 1 { self.time(cycle, place) } else { Timestamp(cycle.start().0 + i64::from(day) * DAY) };
+                    batcher.push(series, until(day + 1) - until(day), time).await?;
+                    sent += 1;
+                }
             }
         }
         let totals = batcher.flush().await?;

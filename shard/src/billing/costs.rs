@@ -131,7 +131,9 @@ impl<'a> Allocation<'a> {
         let mut subtotals = vec![0; counters.len() + 1];
         for line in lines.iter().filter(|line| line.kind() == LineKind::Usage) {
             let has_weight = |weights: &Vec<i128>| line.amount.is_zero() || weights.iter().any(|weight| *weight != 0);
-            match part.and_then(|part| self.weights(line, part, counters)).filter(has_weight) {
+            let records = || Some(counters.iter().map(|counter| counter.records.into()).collect()).filter(has_weight);
+            let weights = part.and_then(|part| self.weights(line, part, counters));
+            match weights.and_then(|weights| Some(weights).filter(has_weight).or_else(records)) {
                 Some(weights) => {
                     let shares = prorata(line.amount.0, &weights);
                     subtotals.iter_mut().zip(shares).for_each(|(subtotal, share)| *subtotal += share);

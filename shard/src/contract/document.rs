@@ -202,7 +202,8 @@ pub struct SubscriptionDocument {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Timestamp>,
     /// If true, one-time fees and fees due in advance get a separate bill on the day they are due. If false, they
-    /// appear on the regular bill for the cycle. Allowed only with `plan` or `fee`. Default: true for a new subscription.
+    /// appear on the regular bill for the cycle. Allowed only with `plan` or `fee`. Default: true for a new
+    /// subscription.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub at_once: bool,
     /// If true, the tiers and free units of a plan with `anchor: start` restart when the plan renews. If false, they
@@ -335,7 +336,7 @@ pub enum CreditKey {
 /// from 0 to 100 with at most 16 decimal places, so `"12"` means 12 percent. Fields with a different range say so in
 /// their descriptions.
 ///
-/// A clause can start or end in the middle of a cycle if the meters in its scope keep daily totals of usage. However,
+/// A clause can start or end in the middle of a cycle. However,
 /// the mechanisms `usage_commitment`, `commitment`, `fee`, `custom_line`, `minimum`, `maximum` and `currency` accept
 /// only whole cycles. A clause with `period: contract_year` also accepts only whole cycles. A prepayment with
 /// `purchase: true` must start at the beginning of a cycle.

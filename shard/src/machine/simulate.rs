@@ -252,6 +252,7 @@ impl SimulatedShard {
         let slots = vec![SlotRange { first: 0, last: SLOTS - 1 }];
         shard.command(vec![
             Command::Genesis { shard: id, slots, epoch: 1, ids_bytes_max: u64::MAX },
+            Command::UpgradeStateMachine { version: Rules::NEWEST.machine },
             Command::ActivateCatalogue { name, version: 1, hash, effective },
             Command::PutHierarchy { document: hierarchy.canonical(), job: String::new() },
             Command::FenceProducer { producer, epoch: 1 },

@@ -7,6 +7,11 @@ use crate::base::id::AccountId;
 use crate::usage::series::SeriesKey;
 
 impl Catalogue {
+    /// Whether a declared SKU prices a meter whose records add up.
+    pub(crate) fn is_summed(&self, sku: SkuIndex) -> bool {
+        self.meters().iter().any(|meter| meter.aggregation.rules().is_additive && meter.skus.contains(&sku))
+    }
+
     /// Fills in the tables that follow from the finished meters and prices.
     pub(super) fn index_for_bills(&mut self) {
         self.first_meters = vec![None; self.skus.len()];

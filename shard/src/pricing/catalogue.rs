@@ -547,11 +547,6 @@ impl Catalogue {
         self.sku_by_id(self.sku(index).id.as_str()).unwrap_or(index)
     }
 
-    /// Whether a declared SKU prices a meter whose records add up.
-    pub(crate) fn is_summed(&self, sku: SkuIndex) -> bool {
-        self.meters().iter().any(|meter| meter.aggregation.rules().is_additive && meter.skus.contains(&sku))
-    }
-
     pub fn sku_by_id(&self, id: &str) -> Option<SkuIndex> {
         self.sku_ids.get(id).copied()
     }

@@ -210,7 +210,7 @@ fn what_can_never_match_is_refused() {
 }
 
 #[test]
-fn pools_add_up_one_unit_and_sequences_need_time() {
+fn pools_add_up_one_unit_and_split_by_known_attributes() {
     check(
         |value| value["pools"][0]["skus"] = json!(["*"]),
         &["pools[0].skus: free pool free-hours combines SKUs with different units: GB-Mo (s3-standard), \
@@ -218,14 +218,11 @@ fn pools_add_up_one_unit_and_sequences_need_time() {
     );
     check(
         |value| {
-            value["prices"][0]["attribution"] = json!("sequence");
             value["prices"][0]["pool"] = json!({"split_by": ["attribute:colour"]});
         },
         &[
             "prices[0].pool.split_by: price s3 lists attribute colour in `pool.split_by`, but none of the price's \
              meters declares",
-            "prices[0].attribution: price s3 fills its tiers in time order (`attribution: sequence`), but meter \
-             s3-storage does not store daily",
         ],
     );
 }
@@ -379,7 +376,7 @@ fn prorated_ladders_need_levels_of_one_kind() {
 }
 
 #[test]
-fn changes_of_a_price_are_on_days_and_need_days() {
+fn changes_of_a_price_are_on_days() {
     let changing = |changes: Value| {
         move |value: &mut Value| {
             value["skus"][1].as_object_mut().unwrap().remove("rate");
@@ -408,7 +405,7 @@ fn changes_of_a_price_are_on_days_and_need_days() {
         &["prices[1].changes[0].tiers: price box has `model: per_unit`, which does not support `tiers`; set `model`"],
     );
 
-    // Daily pools, monthly meters and percentages allow no changes.
+    // Daily pools and percentages allow no changes.
     check(
         |value| {
             let tiers = json!([{"rate": "1"}]);
@@ -418,9 +415,6 @@ fn changes_of_a_price_are_on_days_and_need_days() {
         &[
             "prices[0].changes: price s3 cannot combine `changes` with `pool.period`; remove `pool.period`, or change \
              the",
-            "prices[0].pool.period: price s3 resets its tiers each day (`pool.period`), but the `bucket` of meter \
-             s3-storage does not",
-            "prices[0].changes: price s3 changes on a specific day, but meter s3-storage cannot split usage by day",
         ],
     );
     check(

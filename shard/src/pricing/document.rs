@@ -270,8 +270,8 @@ pub enum Aggregation {
     /// The number of records.
     Count,
     /// The highest quantity in any time bucket of the billing cycle. When usage is pooled, for example across accounts,
-    /// the quantities are first added up for each bucket, and the highest total is billed. The meter rejects
-    /// corrections.
+    /// the quantities are first added up for each bucket, and the highest total is billed. To lower a wrong peak, use
+    /// `usage retract`.
     Maximum,
     /// The meter reports the quantity of the usage record with the latest end time. If two records end at the same
     /// time, the record with the greater id is used. For this comparison, a record that has a sequence number instead

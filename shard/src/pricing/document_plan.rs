@@ -76,8 +76,7 @@ pub struct PlanDocument {
     pub caps: Vec<CapDocument>,
 }
 
-/// The terms for usage during a plan's trial. For the SKUs that they cover, they replace the plan's allowances. A `sum`
-/// or `count` meter of such a SKU needs `bucket: day` or finer.
+/// The terms for usage during a plan's trial. For the SKUs that they cover, they replace the plan's allowances.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

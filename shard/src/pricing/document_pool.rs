@@ -29,7 +29,7 @@ pub enum PoolPeriod {
     /// One billing cycle.
     #[default]
     Cycle,
-    /// One day in the customer's time zone. The meters must store daily or finer buckets.
+    /// One day in the customer's time zone. A meter that is neither `sum` nor `count` needs a `bucket`.
     Day,
     /// One hour. The meters must store hourly buckets.
     Hour,
@@ -50,7 +50,7 @@ pub enum Attribution {
     Prorata,
     /// When accounts share tiers or free units, they are assigned in time order: the earliest usage gets the first
     /// tiers or the free units. Usage in the same time bucket is ordered by account id. Requires `sum` or `count`
-    /// meters with daily or finer buckets.
+    /// meters.
     Sequence,
 }
 

@@ -86,7 +86,7 @@ pub struct PriceDocument {
     #[serde(default, skip_serializing_if = "is_default")]
     pub flat_when_zero: bool,
     /// Changes to the price's rate or tiers that take effect on a given day, even in the middle of a billing cycle.
-    /// List the oldest change first. Requires `sum` or `count` meters with daily or finer buckets. A change does not
+    /// List the oldest change first. A change does not
     /// reset the quantity accumulated in the cycle, and free units go to the earliest usage. With the `graduated` and
     /// `package` models, usage after a change continues from the quantity already reached, at the new prices. A flat
     /// fee or a partly used block is therefore never charged twice. With the `volume` and `stairstep` models, the whole

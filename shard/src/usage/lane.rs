@@ -1,5 +1,5 @@
-//! The dense counters of one cycle. A cell holds a series' total and the number of its current day, so a record for that
-//! day is one addition. The totals of its other days are in its [day log](super::day_log).
+//! The dense counters of one cycle. A cell holds a series' total and the number of its current day, so a record for
+//! that day is one addition. The totals of its other days are in its [day log](super::day_log).
 
 use std::collections::BTreeMap;
 

@@ -6,9 +6,13 @@
 
 use std::time::Duration;
 
+use rand::{SeedableRng, rngs::SmallRng};
+use reckoner_model::draw::catalogue;
 use reckoner_model::fold::case::Case;
 use reckoner_model::fold::{injected_bugs, soak};
 use reckoner_model::sample;
+use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::pricing::document::CatalogueDocument;
 
 /// Bills of one run of the quick suite.
 const FOLDS: u64 = 6_000;
@@ -192,4 +196,19 @@ fn a_wrong_engine_is_found_out() {
     let never: Vec<&str> = caught.iter().filter(|caught| caught.after.is_none()).map(|caught| caught.name).collect();
     assert!(never.is_empty(), "not found within {} cases: {never:?}", injected_bugs::CASES_MAX);
     assert!(caught.len() * sample::step() >= 150, "only {} faults are injected", caught.len());
+}
+
+#[test]
+fn random_catalogues_are_valid() {
+    for seed in 0..300 {
+        let mut rng = SmallRng::seed_from_u64(seed);
+        let mut value = catalogue::catalogue(&mut rng, "2026-09");
+        for _ in 0..2 {
+            let document: CatalogueDocument = serde_json::from_value(value.clone()).expect("a document");
+            if let Err(problems) = Catalogue::compile(&document) {
+                panic!("seed {seed}: {problems:#?}\n{value:#}");
+            }
+            catalogue::reprice(&mut rng, &mut value);
+        }
+    }
 }

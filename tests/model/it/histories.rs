@@ -19,8 +19,6 @@ use reckoner_model::model::series::{is_summed, list, text};
 use reckoner_model::sample;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::billing::invoicing::kind::Cause;
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::CatalogueDocument;
 use serde_json::{Value, json};
 
 /// Histories of one run: the quick suite's share of two minutes.
@@ -582,21 +580,6 @@ fn any_order_and_batching_bills_alike() {
             other.push(&root, "by id", SendMode::ById, records, false);
         }
         assert_eq!(test.bills(&root, FIRST), other.bills(&root, FIRST), "seed {seed}");
-    }
-}
-
-#[test]
-fn random_catalogues_are_valid() {
-    for seed in 0..300 {
-        let mut rng = SmallRng::seed_from_u64(seed);
-        let mut value = catalogue::catalogue(&mut rng, "2026-09");
-        for _ in 0..2 {
-            let document: CatalogueDocument = serde_json::from_value(value.clone()).expect("a document");
-            if let Err(problems) = Catalogue::compile(&document) {
-                panic!("seed {seed}: {problems:#?}\n{value:#}");
-            }
-            catalogue::reprice(&mut rng, &mut value);
-        }
     }
 }
 

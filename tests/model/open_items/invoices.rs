@@ -143,8 +143,9 @@ fn usage_lines_show_the_days_that_their_plan_priced() {
         ((MACHINE_VERSION, "day"), vec![(6, &start), (16, &switch)], &["0.05 16..31", "0.08 06..15", "0.1 01..05"]),
         ((MACHINE_VERSION, "day"), vec![(1, &start), (11, &Value::Null)], &["0.08 01..10", "0.1 11..31"]),
         ((MACHINE_VERSION, "day"), vec![(1, &start)], &["0.08 01..20", "0.09 21..31"]),
-        // The last plan prices all usage of a monthly meter, and older bills are reprinted as they were.
-        ((MACHINE_VERSION, "month"), vec![(1, &start), (11, &switch)], &["0.05 01..31"]),
+        ((MACHINE_VERSION, "month"), vec![(1, &start), (11, &switch)], &["0.05 11..31", "0.08 01..10"]),
+        // Older bills are reprinted as they were.
+        ((3, "month"), vec![(1, &start), (11, &switch)], &["0.05 01..31"]),
         ((2, "day"), vec![(1, &start), (11, &switch)], &["0.05 01..31", "0.08 01..31"]),
     ] {
         let catalogue = catalogue_with_plan_prices(bucket);

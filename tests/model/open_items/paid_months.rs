@@ -137,11 +137,11 @@ fn a_cancellation_credits_the_same_in_any_order() {
 
 #[test]
 fn a_credit_runs_from_the_day_of_its_grant() {
-    // Usage of 10 on 27 and on 28 February, and on 1 March. Without daily totals, the credit lasts through February.
-    for (bucket, expected) in [("day", "20"), ("month", "10")] {
+    // Usage of 10 on 27 and on 28 February, and on 1 March.
+    for bucket in ["day", "month"] {
         let mut acme = customer(bucket);
         acme.on(28).grant(Benefit::Credit("100".parse().unwrap(), Default::default()), Some(1)).close();
         acme.on(27).uses("api", 100).on(28).uses("api", 100).close();
-        check([total_after(acme.uses("api", 100), 1)], [expected]);
+        check([total_after(acme.uses("api", 100), 1)], ["20"]);
     }
 }

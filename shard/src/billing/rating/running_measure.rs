@@ -1,5 +1,5 @@
-//! Measures parts of a cycle for meters whose quantities do not add up. The quantity up to a day is what the meter would
-//! measure if usage stopped there, and a part has what that quantity grows by.
+//! Measures parts of a cycle for meters whose quantities do not add up. The quantity up to a day is what the meter
+//! would measure if usage stopped there, and a part has what that quantity grows by.
 
 use std::collections::{BTreeMap, BTreeSet};
 

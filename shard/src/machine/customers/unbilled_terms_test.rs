@@ -1,12 +1,12 @@
-//! A contract version cannot restate the past of a subscription, or split usage that its meter cannot split yet.
+//! A contract version cannot restate the past of a subscription, or split usage that was counted without days.
 
 use serde_json::{Value, json};
 
 use crate::base::refusal::Reason;
 use crate::machine::command::{Command, Done};
 use crate::machine::tests::test_bill_store::{TestBillStore, money};
-use crate::machine::tests::test_shard::{TestShard, document};
-use crate::pricing::catalogue::Catalogue;
+use crate::machine::tests::test_shard::{Row, TestShard, rows, time};
+use crate::usage::segment_writer::HeadMode;
 
 fn put(store: &mut TestBillStore, effective: &str, list: &str, entries: Value) -> Result<Done, Reason> {
     let document = json!({"kind": "Contract", "customer": "acme", "effective": effective, list: entries});
@@ -61,13 +61,20 @@ fn a_version_that_the_first_release_accepted_can_be_extended() {
 }
 
 #[test]
-fn a_clause_starts_on_a_day_only_once_its_meter_has_days() {
-    let (mut store, mut prices) = (TestBillStore::new(None), document("2024-10", "0.01", &[]));
-    prices["meters"][0]["bucket"] = json!("day");
-    store.shard.activate(Catalogue::compile(&serde_json::from_value(prices).unwrap()).unwrap(), 2).unwrap();
-    for (day, expected) in [("2024-09-15", Err(Reason::InvalidDocument)), ("2024-10-15", Ok(Done::Changed))] {
-        let half =
-            json!({"id": "c", "mechanism": "percent", "kind": "cross_service", "percent": "50", "effective": day});
+fn a_clause_cannot_divide_usage_from_before_the_upgrade() {
+    let mut store = TestBillStore::of(TestShard::under(3, 1 << 20));
+    store.shard.put("acme", r#","accounts":[{"id":"a"}]"#).unwrap();
+    store.push("2024-09", 1_000);
+    store.shard.stamp = time("2024-09-15T12:00:00Z");
+    store.shard.ok(Command::UpgradeStateMachine { version: 4 });
+    store.restart();
+    for (day, expected) in [("2024-09-14", Err(Reason::EffectiveTooEarly)), ("2024-09-20", Ok(Done::Changed))] {
+        let half = json!({"id": "c", "mechanism": "percent", "kind": "cross_service", "percent": "50", "effective": day});
         assert_eq!(put(&mut store, "2024-09", "clauses", json!([half])), expected);
     }
+
+    // 10.00 from before the upgrade, and half of 4.00.
+    let later = Row { start: time("2024-09-25"), ..rows("a", 1, &[400]).remove(0) };
+    assert_eq!(store.shard.send("acme", "ids", HeadMode::ById, &[later]), "1 accepted");
+    assert_eq!(store.close("2024-09"), money(&["12"]));
 }

@@ -196,11 +196,14 @@ fn history() -> Vec<TestShard> {
     // An imported customer's bills go into pages. It has a balance and late usage, and then a new contract.
     let credit = r#"{"id":"c","mechanism":"credit","amount":"1"}"#;
     store.shard.ok(Command::Enrol(enrolment(&[("initech", 18)], Some(&standard(&format!("{CLAUSES},{credit}"), "")))));
-    assert_eq!(store.shard.send("initech", "ids", HeadMode::ById, &rows("initech", 1, &[70])), "1 accepted");
+    let mut usage = rows("initech", 1, &[70, 30]);
+    (usage[0].start, usage[1].start) = (time("2024-09-25"), time("2024-09-18"));
+    assert_eq!(store.shard.send("initech", "ids", HeadMode::ById, &usage), "2 accepted");
     close_in_page(&mut store.shard, "initech", "2024-09");
     let change = ProfileChange { name: Some("Initech Inc.".to_owned()), ..ProfileChange::default() };
     store.shard.ok(Command::UpdateProfile { root: account("initech"), change: change.into() });
-    assert_eq!(store.shard.send("initech", "ids", HeadMode::ById, &rows("initech", 2, &[90])), "1 late");
+    let late = Row { start: time("2024-09-20"), ..rows("initech", 3, &[90]).remove(0) };
+    assert_eq!(store.shard.send("initech", "ids", HeadMode::ById, &[late]), "1 late");
     close_in_page(&mut store.shard, "initech", "2024-10");
     let document = ContractDocument::empty(&account("initech"), cycle("2024-11"), cycle("2024-11")).canonical();
     store.shard.ok(Command::PutContract { document, job: String::new() });

@@ -10,6 +10,7 @@ pub(super) mod snapshot_rows;
 pub(super) mod snapshot_slot;
 pub mod wire;
 pub(super) mod wire_carried;
+pub(super) mod wire_producers;
 pub mod wire_causes;
 pub(super) mod wire_ids;
 pub mod wire_meters;

@@ -104,7 +104,7 @@ fn a_record_is_spread_over_the_buckets_of_both_versions() {
 
 #[test]
 fn a_change_needs_a_cycle_without_usage() {
-    for (bucket, hour) in [("month", 0), ("day", 48)] {
+    for bucket in ["month", "day"] {
         let mut store = store_with(&json!({"bucket": bucket}));
         let hourly = |effective| version(effective, &[&json!({"bucket": "hour"})]);
         let hold = |Catalogue { name, hash, effective, not_for, .. }| {
@@ -132,13 +132,13 @@ fn a_change_needs_a_cycle_without_usage() {
         assert_eq!(send(&mut store, &[row(3, "2024-09-30T23:59:59Z", 1, None)]), "1 accepted");
         assert_eq!(send(&mut store, &[Row { key: key("a", "bytes"), ..october(4, 1)[0].clone() }]), "1 accepted");
 
-        // After the hold has expired, a record moves to the first hour of its old bucket.
+        // After the hold has expired, a record moves to the first hour of its day.
         store.shard.stamp = time("2024-09-12");
         assert_eq!(send(&mut store, &october(5, 9)), "1 accepted");
         store.shard.activate(hourly("2024-10"), 3).unwrap();
         assert_eq!(send(&mut store, &october(2, 7)), "1 accepted");
         store.restart();
-        assert_eq!(counters(&mut store, "2024-10"), [(0, None, 1), (0, Some(hour), 9), (0, Some(53), 7)]);
+        assert_eq!(counters(&mut store, "2024-10"), [(0, None, 1), (0, Some(48), 9), (0, Some(53), 7)]);
     }
 }
 

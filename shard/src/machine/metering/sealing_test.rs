@@ -72,8 +72,23 @@ fn sealed_ids_are_recognised_and_late_records_count() {
 }
 
 #[test]
-fn a_counted_record_stays_a_duplicate_after_its_id_is_reused_for_another_time() {
+fn an_id_on_disk_is_known_at_any_time_and_limits_its_corrections() {
     let mut shard = shard_under(MACHINE_VERSION, 4);
+    send(&mut shard, "acme", 0..20);
+    let retry = Row { start: records("acme", [500])[0].start, ..records("acme", [3]).remove(0) };
+    assert_eq!(shard.send("acme", "p", HeadMode::ById, &[retry]), "1 ID_REUSED");
+
+    // Record 0 is retracted, and moves to disk again.
+    for (number, expected) in [(100, "1 accepted"), (200, "1 CORRECTION_TOO_LARGE")] {
+        let correction = Row { quantity: -1, corrects: true, ..records("acme", [number]).remove(0) };
+        assert_eq!(shard.send("acme", "p", HeadMode::ById, &[correction]), expected);
+        (number + 1..number + 20).for_each(|number| drop(send(&mut shard, "acme", [number])));
+    }
+}
+
+#[test]
+fn a_counted_record_stays_a_duplicate_after_its_id_is_reused_for_another_time() {
+    let mut shard = shard_under(3, 4);
     send(&mut shard, "acme", 0..20);
     let original = records("acme", [3]).remove(0);
     let reuse = Row { start: records("acme", [500])[0].start, ..original.clone() };

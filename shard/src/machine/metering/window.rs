@@ -33,8 +33,8 @@ impl Window {
         self.ordinal
     }
 
-    /// The day number of the latest instant that [`Window::ordinal_of`] was asked about, which must be in a cycle. It is
-    /// 0 if the machine keeps no days.
+    /// The day number of the latest instant that [`Window::ordinal_of`] was asked about, which must be in a cycle. It
+    /// is 0 if the machine keeps no days.
     #[inline]
     pub fn day_of(&self, at: Timestamp) -> u16 {
         let day = (at.0.wrapping_sub(self.from) as u64 / DAY as u64) as u16;

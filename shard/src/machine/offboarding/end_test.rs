@@ -202,7 +202,8 @@ fn counted_usage_limits_the_end_date() {
     let store = &mut customer(false, "", "");
     assert_eq!(end_on(store, "2024-09-01"), Err(Reason::EffectiveTooEarly));
     assert_eq!(act(store, OffboardingAction::EndOn(Day(i32::MAX))), Err(Reason::InvalidValue));
-    send(store, "a", "monthly", 5, "2024-10-20");
+    let (key, start) = (key("a", "monthly"), time("2024-10-20"));
+    store.shard.send("acme", "ids", HeadMode::ById, &[Row { number: 0, key, scale: 0, quantity: 5, start, corrects: false }]);
     assert_eq!(act(store, OffboardingAction::EndNow), Err(Reason::EffectiveTooEarly));
     send(store, "a", "monthly", -5, "2024-10-20");
 

@@ -285,8 +285,6 @@ fn terms_that_a_correction_cannot_bill_are_rejected() {
     let fee = json!({"id": "p", "mechanism": "fee", "amount": "7"});
     let cases = [
         (vec![], contract("2024-08", &[discount("5")]), Reason::EffectiveTooEarly),
-        (vec![], contract("2024-09", &[from(discount("5"), "2024-09-16")]), Reason::InvalidDocument),
-        (vec![], contract("2024-12", &[from(discount("5"), "2024-10-16")]), Reason::InvalidDocument),
         (vec![vat("20")], contract("2024-10", &[vat("7")]), Reason::InvalidDocument),
         (vec![prepayment("500")], contract("2024-09", &[prepayment("200")]), Reason::InvalidDocument),
         (vec![fee], contract("2024-09", &[prepayment("7")]), Reason::InvalidDocument),

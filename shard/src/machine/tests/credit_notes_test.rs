@@ -5,13 +5,13 @@ use serde_json::{Value, json};
 use super::test_bill_store::TestBillStore;
 use super::test_shard::{TestShard, account, document};
 use crate::base::money::{Money, SCALE};
-use crate::base::rules::MACHINE_VERSION;
+use crate::base::rules::{MACHINE_VERSION, Rules};
 use crate::base::wide::power_of_ten;
 use crate::billing::adjustments::refund::{LineError, check_line, refund_under};
 use crate::billing::body::bill::{BillBody, Line, LineKind, Source};
 use crate::billing::body::codec::{decode, encode};
 use crate::billing::input::FoldError;
-use crate::billing::invoicing::kind::{Cause, Refund};
+use crate::billing::invoicing::kind::{Cause, CreditedUsage, Refund};
 use crate::machine::command::Command;
 use crate::pricing::catalogue::Catalogue;
 
@@ -66,7 +66,8 @@ impl Customer {
 
     fn correct(&mut self, cycle: &str, bytes: i128) -> String {
         self.store.push(cycle, bytes);
-        self.store.start_run(cycle);
+        let asks = Rules::of(self.store.shard.state.machine()).holds_credited_usage;
+        self.store.run_for(cycle, if asks { Cause::Decided(CreditedUsage::Separate) } else { Cause::Asked });
         self.latest()
     }
 

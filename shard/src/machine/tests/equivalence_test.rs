@@ -67,7 +67,9 @@ fn happen(node: &mut TestNode, name: &str, event: &Event, number: u64, is_closin
     let (root, running) = (account(name), node.shard.stamp.cycle());
     match event {
         Event::Usage { meter, quantity, months_ago } => {
-            node.push((name, meter), CycleId::from_ordinal(running.ordinal() - months_ago).unwrap(), *quantity, number)
+            // Every customer has started by the last two days of a month.
+            let end = CycleId::from_ordinal(running.ordinal() - months_ago).unwrap().end();
+            node.push_at((name, meter), Timestamp(end.0 - (1 + number % 2) as i64 * DAY), *quantity, number)
         }
         Event::LinkAccount => format!("{:?}", node.shard.put(name, &format!(r#","accounts":[{{"id":"{name}-a"}}]"#))),
         Event::NewContract(at) => {

@@ -7,7 +7,7 @@ use super::test_bill_store::{TestBillStore, money};
 use super::test_shard::{TestShard, account, cycle, document, time};
 use crate::base::money::Money;
 use crate::base::refusal::Reason;
-use crate::billing::invoicing::kind::{Cause, Refund};
+use crate::billing::invoicing::kind::{Cause, CreditedUsage, Refund};
 use crate::machine::command::{BilledRoot, Command, Done};
 use crate::placement::slot_of;
 use crate::pricing::catalogue::Catalogue;
@@ -286,7 +286,7 @@ fn what_was_refunded_is_not_paid_back_again_by_a_correction() {
     assert_eq!(store.run_for("2024-09", refund_of(1, "1", "r1")), money(&["-1"]));
     // 0.5 were left to pay. A correction of 0.3 takes that much, one of the rest only the last 0.2.
     store.push("2024-09", -30);
-    assert_eq!(store.run_for("2024-09", Cause::Asked), money(&["-0.3"]));
+    assert_eq!(store.run_for("2024-09", Cause::Decided(CreditedUsage::Separate)), money(&["-0.3"]));
     store.push("2024-09", -120);
     assert_eq!(store.run_for("2024-09", Cause::Asked), money(&["-0.2"]));
     // The refund of 1 still covers what is used from then on, as if it had been corrected at once.

@@ -87,7 +87,7 @@ fn meters_sum_or_count_by_month_day_or_hour() {
     let sent = [
         row(1, "calls", 50, "2024-09-10", false),
         row(2, "calls", 60, "2024-09-11", false),
-        row(3, "calls", -1, "2024-09-12", true),
+        row(3, "calls", -1, "2024-09-11", true),
         row(4, "hours", 250, "2024-09-02T01:59:59Z", false),
         row(5, "hours", 150, "2024-09-02T01:00:00Z", false),
         row(6, "hours", 10, "2024-09-30T23:00:00Z", false),
@@ -249,7 +249,7 @@ fn accounts_count_while_they_are_members() {
     shard.put("acme", &with("")).unwrap();
     assert_eq!(send(&mut shard, "2024-09-01"), "1 accepted");
     assert_eq!(shard.put("acme", &with(r#","from":"2024-09-02""#)), Err(Reason::EffectiveTooEarly));
-    assert_eq!(shard.put("acme", &with(r#","until":"2024-09-25""#)), Err(Reason::EffectiveTooEarly));
+    assert_eq!(shard.put("acme", &with(r#","until":"2024-09-20""#)), Err(Reason::EffectiveTooEarly));
     assert_eq!(shard.put("acme", ""), Err(Reason::VersionConflict));
     shard.put("acme", &with(r#","until":"2024-10-01""#)).unwrap();
     assert_eq!(send(&mut shard, "2024-09-30"), "1 accepted");

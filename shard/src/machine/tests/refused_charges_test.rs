@@ -40,7 +40,7 @@ fn charges_that_make_no_sense_are_refused() {
         &["prices[0].percent: price p has `model: per_unit`, which does not support `percent`"],
     );
     check(
-        json!({}),
+        json!({"aggregation": "maximum"}),
         with(json!({"pool": {"period": "day"}})),
         &["prices[0].pool.period: price p resets its tiers each day (`pool.period`), but the `bucket`"],
     );

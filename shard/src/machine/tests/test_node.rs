@@ -330,7 +330,10 @@ impl TestNode {
 
     /// Sends one record at the start of a cycle. `number` is its id, and picks its day.
     pub fn push(&mut self, (name, meter): (&str, &str), cycle: CycleId, quantity: i128, number: u64) -> String {
-        let start = Timestamp(cycle.start().0 + (number % 2) as i64 * DAY);
+        self.push_at((name, meter), Timestamp(cycle.start().0 + (number % 2) as i64 * DAY), quantity, number)
+    }
+
+    pub fn push_at(&mut self, (name, meter): (&str, &str), start: Timestamp, quantity: i128, number: u64) -> String {
         let row = Row { key: key(name, meter), start, ..rows(name, number, &[quantity]).remove(0) };
         self.shard.send(name, "ids", HeadMode::ById, &[row])
     }

@@ -78,7 +78,6 @@ fn a_trial_allowance_is_granted_once_across_cycles() {
 #[test]
 fn trial_terms_that_cannot_apply_are_rejected() {
     for (meter, trial, expected) in [
-        ("bytes", json!({"free_skus": ["*"]}), "set `bucket: day`"),
         ("days", json!({"free_skus": ["base"]}), "matches no SKU"),
         ("days", json!({}), "has no terms"),
         ("days", json!({"allowances": [{"id": "all", "units": "1"}, {"id": "all", "units": "2"}]}), "two allowances"),

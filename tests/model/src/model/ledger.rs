@@ -12,7 +12,7 @@ use super::calendar::{Cycle, DAY, cycle_name, cycle_of, months, start_of, time_o
 use super::corrections::Effect;
 use super::currency::Exchange;
 use super::draft::CreditedCharges;
-use super::exact::{Exact, Total as _, exact, text as shown, whole};
+use super::exact::{Exact, Total as _, exact, text as shown};
 use super::homes::Homes;
 use super::ids::{Ids, KnownRecord, Owner};
 use super::measure;

@@ -73,6 +73,13 @@ impl LastLooks {
     }
 }
 
+impl LimitWatch {
+    /// Whether a slot has been written to since its limits were last summed.
+    pub fn is_behind(&self) -> bool {
+        !self.looks.due(&self.slots, Duration::ZERO).is_empty()
+    }
+}
+
 impl MoneyWatch {
     /// The slots that are to be folded now, where the cycle clock takes `turn` for a turn.
     pub fn due(&mut self, watched: &[WatchedSlot], turn: Duration, now: Timestamp) -> Vec<WatchedSlot> {

@@ -52,6 +52,10 @@ USAGE_TYPES = {"api": "calls", "db": "queries", "cdn": "hits"}
 
 
 class Market(Shop):
+    def __init__(self, binary: Path, folder: Path) -> None:
+        super().__init__(binary, folder)
+        self.first_records: dict[tuple[str, str, str], str] = {}
+
     def apply(self, *documents: object) -> str:
         text = "\n---\n".join(own if isinstance(own, str) else json.dumps(own) for own in documents)
         done = self.attempt(f"apply -f {self.write('documents.yaml', text)}")
@@ -71,7 +75,9 @@ class Market(Shop):
 
     def use(self, customer: str, cycle: str = "2026-09", **quantities: object) -> None:
         def row(service: str, quantity: object) -> str:
-            name, corrected = f"{customer}-{cycle}-{service}-{quantity}", "earlier" if "-" in str(quantity) else ""
+            name = f"{customer}-{cycle}-{service}-{quantity}"
+            first = self.first_records.setdefault((customer, cycle, service), name)
+            corrected = first if "-" in str(quantity) else ""
             return f"{name},{customer},{service},{USAGE_TYPES[service]},{quantity},{cycle}-05,{corrected}\n"
 
         rows = "".join(row(*own) for own in quantities.items())

@@ -132,9 +132,8 @@ class AmendmentsTest(PriceListTest):
         self.bill(SPEND)
         invoices = self.bills()
         vat = {"id": "vat", "mechanism": "tax", "rates": [{"name": "VAT", "percent": "20"}]}
-        for clause, why in [(vat, "other tax or currency"), (DISCOUNT | {"effective": "2026-04-16"}, "by day")]:
-            for verb in ("apply", "apply --retroactive"):
-                code, output = self.attempt(verb, contract("2026-04", clause))
-                self.assertEqual((code, why in " ".join(output.split())), (1, True), output)
+        for verb in ("apply", "apply --retroactive"):
+            code, output = self.attempt(verb, contract("2026-04", vat))
+            self.assertEqual((code, "other tax or currency" in " ".join(output.split())), (1, True), output)
         contracts = self.shop.request("GET /v1/customers/acme/documents")["contracts"]
         self.assertEqual((self.bills(), contracts), (invoices, []))

@@ -114,13 +114,14 @@ class Costs(TokenShopTest):
             self.rows("window=day&group_by=meter,sku"),
             [
                 ("", "input", "input", "0", "7.00"),
-                ("", "peak", "peak", "", "12.00"),
-                ("", "storage", "storage", "8", "4.00"),
                 ("2026-09-03", "input", "input", "1000000", "3.00"),
+                ("2026-09-03", "peak", "peak", "", "8.00"),
+                ("2026-09-03", "storage", "storage", "8", "4.00"),
                 ("2026-09-04", "input", "", "7", "0.00"),
+                ("2026-09-04", "peak", "peak", "", "4.00"),
             ],
         )
-        self.assertEqual(self.reply()["meters_without_days"], ["peak", "storage"])
+        self.assertEqual(self.reply()["meters_without_days"], [])
         self.check_against_bills()
         [unpriced] = self.shop.request(f"GET {ACME}/estimate?cycle=2026-09")["bills"][0]["detail"]["unpriced"]
         self.assertIn({"name": "model", "value": "unlisted"}, unpriced["attributes"])

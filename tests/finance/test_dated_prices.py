@@ -28,7 +28,6 @@ class DatedPricesTest(PriceListTest):
         self.shop.run("catalogue set-price shop calls --from 2026-08-11 --rate 9 --dry-run")
         for arguments, message in [
             ("calls --from 2026-07-31 --rate 2", "the earliest possible day is 2026-08-01"),
-            ("storage --from 2026-08-10 --rate 2", "set `from` to 2026-09"),
             ("cals --from 2026-08-10 --rate 2", "has no SKU or price 'cals'"),
             ("calls --from soon --rate 2", "a day such as"),
             ("calls --from 2026-08-10 --tier 10:2 --tier :1", "per_unit"),

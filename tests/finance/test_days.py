@@ -135,6 +135,8 @@ class Days(ClockTest):
         self.use("team", "calls", 100, "04-15T10:00:00Z")
         early = self.node.attempt("accounts move team --to new --at 2026-04-15 --apply")
         self.assertIn("2026-04-16", early.stderr)
+        self.sign_up("newer", since="2026-04-25")
+        self.assertIn("starts at", self.node.attempt("accounts move team --to newer --at 2026-04-16 --apply").stderr)
         self.node.run("accounts move team --to new --at 2026-04-16 --apply")
         self.use("team", "calls", 300, "04-16")
         self.assertEqual([self.estimate("old"), self.estimate("new")], [10, 30])
@@ -157,12 +159,13 @@ class Days(ClockTest):
         for name, quantity, day in [("a", 40, "04-10"), ("b", 50, "04-11"), ("c", 5000, "04-11T10:00:00Z")]:
             self.use("acme", "peak", quantity, day, id=name)
         self.use("acme", "calls", 5000, "04-12", id="d")
+        self.use("acme", "seconds", 0, "04-12", id="e")
 
         def alerts():
             return self.node.run("signals list").count("signal.raised")
 
         wait_until("the alert is raised", lambda: alerts() == 1)
-        for name, total in [("d", 5000 * 2), ("c", 50 * 2), ("b", 40 * 2)]:
+        for name, total in [("d", 5000 * 2 + 5), ("e", 5000 * 2), ("c", 50 * 2), ("b", 40 * 2)]:
             self.node.run(f"usage retract --customer acme --id {name} --apply")
             self.assertEqual(self.estimate("acme"), total)
         self.advance("2026-04-29")
@@ -205,7 +208,7 @@ class Days(ClockTest):
 
         for day, today in [("04-25", "04-29"), ("05-05", "05-19"), ("05-25", "05-26")]:
             self.advance(f"2026-{today}")
-            for name in names:
+            for name in names[:2] if day == "05-25" else names:
                 self.use(name, "calls", 900, day)
         self.advance("2026-06-07")
         self.assertEqual([sum(self.payables(name)) for name in names], [2 * 30 + 80] * 3)

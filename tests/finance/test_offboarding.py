@@ -66,7 +66,7 @@ class OffboardingTest(SharedClockTest):
         self.assertIn("TOO_FAR_AHEAD", str(self.send("POST /v1/events", self.event("dated", 1))[1]))
 
     def test_delete_drops_no_charge(self):
-        self.sign_up("fee", plan="pro")
+        self.sign_up("fee", plan="pro", at_once=False)
         for name in ("usage", "unpriced", "unpaid", "credit"):
             self.sign_up(name)
         self.use("usage", 1)

@@ -183,14 +183,6 @@ class OpenItems(PriceListTest):
         # Half of the year's 100 is covered twice: 100 x 0.75 x 0.75 x 1.2.
         self.assertEqual(self.estimate("acme", "2026-08"), "67.50")
 
-    def test_a_fixed_discount_that_restarts_before_the_renewal_is_warned_of(self):
-        self.apply(yearly("deal", "365", discounts=[{"id": "off", "amount": "5"}]))
-        self.sign_up("")
-        for name, day, is_warned in (("aligned", "2026-07-01", False), ("shifted", "2026-07-20", True)):
-            start = {"action": "start", "plan": "deal", "from": day}
-            warnings = self.shop.request(f"POST {ACME}/subscriptions/{name}", start)["warnings"]
-            self.assertEqual("restart with each billing cycle" in " ".join(warnings), is_warned, warnings)
-
     def test_a_top_up_right_after_a_subscription_does_not_pay_its_fee(self):
         self.sign_up("", since="2026-10-01")
         self.shop.request(f"POST {ACME}/subscriptions/main", {"action": "start", "plan": "year", "at_once": True})
@@ -220,16 +212,17 @@ class OpenItems(PriceListTest):
         self.assertEqual(code, 1)
         self.assertIn("clause floor covers the annual volume price up", output)
 
-    def test_a_correction_of_credited_usage_warns(self):
+    def test_a_correction_of_credited_usage_is_held(self):
         self.sign_up("")
         self.use("acme", "2026-07-05")
         self.use("acme", "2026-07-06", usage_type="storage")
         self.close("acme", "2026-07")
         self.shop.run("bills refund --customer acme --bill acme-0001 --line 1 --amount 36 --reason Outage")
-        for usage_type, warns in [("storage", False), ("calls", True)]:
+        for usage_type, day, is_held in [("storage", "2026-07-06", False), ("calls", "2026-07-05", True)]:
             row = {"id": usage_type, "account": "acme", "service": "api", "usage_type": usage_type, "quantity": "-10"}
-            rows = json.dumps(row | {"start": "2026-07-05", "corrects": "earlier"})
+            rows = json.dumps(row | {"start": day, "corrects": f"acme/{usage_type}/{day}"})
             self.shop.run(f"usage push -f {self.shop.write('less.jsonl', rows)}", (0, 2))
             done = self.shop.attempt("bills issue --customer acme --cycle 2026-07")
-            self.assertEqual("credit note acme-0002" in done.stderr, warns, done.stderr)
+            self.assertEqual("has a credit note" in done.stderr, is_held, done.stderr)
+        self.shop.run("bills issue --customer acme --cycle 2026-07 --credit-notes separate")
         self.assertEqual(self.payables(), ["480.00", "-36.00", "-12.00", "-36.00"])

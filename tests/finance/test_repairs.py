@@ -163,12 +163,12 @@ class Retract(ArchiveTest):
 
     def test_corrections_outside_the_filter_go_first(self):
         self.push(SEPTEMBER[1])
-        self.push(record("less", -800, "09-12", corrects="b"), flags="--producer support")
-        self.push(record("more", 50, "10-01", corrects="less"), flags="--producer support")
+        self.push(record("less", -800, "09-12", corrects="b"))
+        self.push(record("more", 50, "10-01", corrects="b"))
         self.usage(f"retract {TENTH} --where request.build=41 --apply")
         retractions = self.rows("--from 2026-09-01 --producer usage-retract")
         found = [(row["corrects"], row["counted"], row["cycle"]) for row in retractions]
-        self.assertEqual(found, [("more", "-50", "2026-10"), ("less", "800", "2026-09"), ("b", "-900", "2026-09")])
+        self.assertEqual(found, [("b", "-50", "2026-09"), ("b", "800", "2026-09"), ("b", "-900", "2026-09")])
 
     def test_a_repeated_repair_keeps_the_true_records(self):
         self.push(*(record(f"q{number}", 1_000_000, "09-10") for number in range(5)))

@@ -176,7 +176,7 @@ class SalesTest(MarketTest):
         self.assertEqual(self.shop.close("cdnco", "2026-10"), "-1250.00")
 
     def test_a_plan_discounts_only_its_owners_charges(self):
-        plans = [{"id": plan, "plan": plan, "from": "2026-09-01"} for plan in ("db-pro", "team")]
+        plans = [{"id": plan, "plan": plan, "from": "2026-09-01", "at_once": False} for plan in ("db-pro", "team")]
         with self.assertRaisesRegex(AssertionError, "there is no agreement"):
             self.shop.add("birch", "shop", subscriptions=plans)
         self.shop.add_buyer("acme", subscriptions=plans)
@@ -273,7 +273,7 @@ class CreditsTest(MarketTest):
 
     def correct(self, customer, **quantities):
         self.shop.use(customer, **quantities)
-        self.shop.run(f"bills issue --customer {customer} --cycle 2026-09")
+        self.shop.run(f"bills issue --customer {customer} --cycle 2026-09 --credit-notes separate")
 
     def collected(self):
         return sum(Decimal(collected) for *_, collected in self.shop.sales())

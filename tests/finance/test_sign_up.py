@@ -30,8 +30,7 @@ class SignUp(PriceListTest):
         return cycles["first"], cycles.get("day"), cycles.get("zone"), main["from"][:10], main.get("at_once", False)
 
     def test_cycles_start_at_midnight_on_the_day_of_the_sign_up(self):
-        self.assertIn("first_charge", self.sign_up("other", plan="pro", since="2026-07-20")["warnings"][0])
-        reply = self.sign_up("acme", plan="pro", since="2026-07-20", day="start", zone="Asia/Tokyo")
+        reply = self.sign_up("acme", plan="pro", since="2026-07-20", zone="Asia/Tokyo")
         self.assertEqual(reply["warnings"], [])
         self.use("acme", "2026-08-19T14:59:00Z", "2026-08-19T15:00:00Z", "2026-09-01T00:00:00Z")
         for cycle in ("2026-07", "2026-08"):
@@ -42,15 +41,16 @@ class SignUp(PriceListTest):
         self.shop.run("bills verify bills.json")
 
     def test_a_trial_can_set_the_billing_day(self):
-        self.sign_up("acme", plan="trial", since="2026-08-03", day="first_charge")
-        self.assertEqual(self.terms("acme"), ("2026-07", 17, None, "2026-08-03", False))
-        self.shop.run("customers create late --plan pro --since 2026-07-03 --trial-until 2026-08-10 --close manual")
+        self.sign_up("acme", plan="trial", since="2026-08-03")
+        self.assertEqual(self.terms("acme"), ("2026-07", 17, None, "2026-08-03", True))
+        self.shop.run("customers create late --plan pro --since 2026-07-03 --trial-until 2026-08-10 --day 1 --close manual")
         for customer in ("acme", "late"):
             self.close(customer, "2026-07")
             self.close(customer, "2026-08")
             self.assertEqual([amount for amount in self.payables(customer) if amount != "0.00"], ["30.00"])
 
     def test_the_catalogue_sets_the_defaults_of_new_customers(self):
+        self.apply(catalogue(sign_up={"day": "1", "at_once": False}))
         self.sign_up("early", plan="pro")
         self.assertNotEqual(self.attempt("apply", catalogue(sign_up={"zone": "Europe/Berlni"}))[0], 0)
         self.assertNotEqual(self.attempt("apply", catalogue(sign_up={"day": "32"}))[0], 0)
@@ -71,7 +71,7 @@ class SignUp(PriceListTest):
             done = self.shop.attempt(f"customers import {self.shop.write(name, text)} --since 2026-10-02")
             self.assertIn(result, done.stdout, done.stderr)
         self.assertEqual(self.terms("acme"), ("2026-09", 31, "+05:30", "2026-10-02", True))
-        self.assertEqual(self.terms("plain"), ("2026-10", None, None, "2026-10-02", False))
+        self.assertEqual(self.terms("plain"), ("2026-10", 2, None, "2026-10-02", True))
 
     def test_a_bad_row_is_rejected_alone(self):
         cases = [
@@ -101,7 +101,7 @@ class SignUp(PriceListTest):
             self.shop.request(f"POST /v1/customers/{customer}/{call}", body)
             self.assertEqual(self.sign_up(customer)["verdict"], "same")
         self.sign_up("acme", plan="pro")
-        for options in ("", "--plan pro --at-once", "--plan pro --day 9", "--plan pro --zone -03:00"):
+        for options in ("", "--plan pro --at-once=false", "--plan pro --day 9", "--plan pro --zone -03:00"):
             self.assertIn("already exists", self.shop.attempt(f"customers create acme --close manual {options}").stderr)
 
     def test_a_change_after_a_cancellation_warns(self):

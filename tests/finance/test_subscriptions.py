@@ -39,7 +39,7 @@ class Subscriptions(ShopTest):
         super().setUp()
         self.go("09-01")
         self.shop.configure(cycle_interval_ms=50)
-        self.shop.open("\n---\n".join(map(json.dumps, [catalogue(), *PLANS])))
+        self.shop.open("\n---\n".join(map(json.dumps, [catalogue(sign_up={"day": "1", "at_once": False}), *PLANS])))
         self.shop.token = self.shop.json("token create app --role billing --lifetime never")["text"]
 
     def go(self, day, time="09:00:00"):

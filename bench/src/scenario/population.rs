@@ -143,9 +143,14 @@ impl Population {
             let (account, slot) = (AccountId::new(&format!("c{account}"))?, slot_of(&format!("c{customer}")));
             for (place, quantity) in quantities.into_iter().enumerate() {
                 let key = SeriesKey { account: account.clone(), dimensions: keys[place].dimensions.clone() };
-                let (series, until) = (batcher.define(&key, slot, 0), |day| quantity * i128::from(day) / i128::from(days));
+                let (series, until) =
+                    (batcher.define(&key, slot, 0), |day| quantity * i128::from(day) / i128::from(days));
                 for day in 0..days {
-                    let time = if days == 1 { self.time(cycle, place) } else { Timestamp(cycle.start().0 + i64::from(day) * DAY) };
+                    let time = if days == 1 {
+                        self.time(cycle, place)
+                    } else {
+                        Timestamp(cycle.start().0 + i64::from(day) * DAY)
+                    };
                     batcher.push(series, until(day + 1) - until(day), time).await?;
                     sent += 1;
                 }

@@ -103,7 +103,7 @@ pub fn check_correction(
     }
     let Some(why) = why_no_corrections(aggregation, keeps_records, meter) else { return Ok(()) };
     let remedy =
-        if aggregation == Aggregation::Maximum { "lower a wrong peak with 'usage retract'" } else { LOWER_THE_BILL };
+        if aggregation == Aggregation::Maximum { "retract the record of a wrong peak" } else { LOWER_THE_BILL };
     let detail = format!("{why}; send further usage without the `corrects` field, or {remedy}");
     Err(Refusal::new(Reason::InvalidValue, detail))
 }

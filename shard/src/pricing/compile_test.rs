@@ -220,10 +220,8 @@ fn pools_add_up_one_unit_and_split_by_known_attributes() {
         |value| {
             value["prices"][0]["pool"] = json!({"split_by": ["attribute:colour"]});
         },
-        &[
-            "prices[0].pool.split_by: price s3 lists attribute colour in `pool.split_by`, but none of the price's \
-             meters declares",
-        ],
+        &["prices[0].pool.split_by: price s3 lists attribute colour in `pool.split_by`, but none of the price's \
+             meters declares"],
     );
 }
 
@@ -412,10 +410,8 @@ fn changes_of_a_price_are_on_days() {
             value["prices"][0]["changes"] = json!([{"from": "2024-09-16", "tiers": tiers}]);
             value["prices"][0]["pool"] = json!({"period": "day"});
         },
-        &[
-            "prices[0].changes: price s3 cannot combine `changes` with `pool.period`; remove `pool.period`, or change \
-             the",
-        ],
+        &["prices[0].changes: price s3 cannot combine `changes` with `pool.period`; remove `pool.period`, or change \
+             the"],
     );
     check(
         |value| {

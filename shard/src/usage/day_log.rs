@@ -123,6 +123,14 @@ fn take_entry(rest: &mut &[u8]) -> Option<(u16, SideCell)> {
     Some(((head % (1 << DAY_BITS)) as u16, SideCell { value, records: head >> DAY_BITS }))
 }
 
+/// The bytes of a log's first entry, which is not decoded.
+#[inline]
+fn entry_length(log: &[u8]) -> usize {
+    let after = |at: usize| log[at..].iter().position(|byte| *byte < 0x80).map_or(log.len(), |last| at + last + 1);
+    let quantity = after(0);
+    if log.get(quantity) == Some(&(WIDE as u8)) { after(after(quantity + 1)) } else { after(quantity) }
+}
+
 /// The day numbers of a log with their totals.
 pub fn entries(mut log: &[u8]) -> impl Iterator<Item = (u16, SideCell)> + Clone + '_ {
     std::iter::from_fn(move || if log.is_empty() { None } else { take_entry(&mut log) })
@@ -130,15 +138,15 @@ pub fn entries(mut log: &[u8]) -> impl Iterator<Item = (u16, SideCell)> + Clone 
 
 /// Replaces the total of a day, and returns the one that it had.
 pub fn update(log: &mut Vec<u8>, day: u16, change: impl FnOnce(SideCell) -> SideCell) -> SideCell {
-    let (mut rest, mut place, mut old) = (&log[..], log.len()..log.len(), SideCell::default());
-    while !rest.is_empty() {
-        let start = log.len() - rest.len();
-        let Some((known, total)) = take_entry(&mut rest) else { break };
-        if known >= day {
-            (place, old) = if known == day { (start..log.len() - rest.len(), total) } else { (start..start, old) };
-            break;
-        }
+    let mut start = 0;
+    let day_at = |at: usize| log.get(at).map(|byte| u16::from(*byte) % (1 << DAY_BITS));
+    while day_at(start).is_some_and(|known| known < day) {
+        start += entry_length(&log[start..]);
     }
+    let mut rest = &log[start..];
+    let old =
+        if day_at(start) == Some(day) { take_entry(&mut rest).unwrap_or_default().1 } else { SideCell::default() };
+    let place = start..log.len() - rest.len();
     let entry = EncodedEntry::new(day, change(old));
     if entry.length == place.len() {
         log[place].copy_from_slice(entry.bytes());

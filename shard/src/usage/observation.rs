@@ -467,7 +467,7 @@ mod tests {
         table.put(key(1, 3, 7), observations(-1, 0, ""), Join::Add);
         table.put(key(65, 2, -3), observations(1, 0, ""), Join::Add);
         assert_eq!(table.of(1, 2, 2), [(key(1, 2, 0), observations(4, 10, "b"))]);
-        assert_eq!(entries_of(joined(table.of(1, 0, 9), Join::Add), Join::Add), entries(&[(0, 4), (7, 0)]));
+        assert_eq!(entries_of(joined(table.of(1, 3, 9), Join::Add), Join::Add), entries(&[(7, 0)]));
         assert_eq!(values(&entries_of(joined(table.of(1, 3, 3), Join::Add), Join::Add)).count(), 0);
         table.forget(1, 2);
         assert_eq!((table.len(), table.iter().count(), table.of(1, 0, 9).len()), (2, 2, 1));

@@ -8,6 +8,7 @@ use super::progress::{Progress, SharedMaximum, capped_tier_cost};
 use super::split_pools::{PoolPart, PriceTerm};
 use super::usage_stage::{Draw, Ladders, Members, UsageStage, parts_of};
 use crate::base::money::{Money, Quantity};
+use crate::base::time::Period;
 use crate::billing::input::FoldError;
 use crate::billing::portion::{Portion, final_size, running_size};
 use crate::contract::floor::Floor;
@@ -147,13 +148,12 @@ impl<'a> UsageStage<'a> {
         units
     }
 
-    /// Posts the units of a part whose month outlasts the cycle.
+    /// Posts the units of a part whose month has days in another cycle. The postings of the later cycle make it follow
+    /// a correction of the earlier one.
     fn carry_on(&mut self, part: &PoolPart<'_>, keys: &[&str], (brought, paid): (&[i128], &[i128])) {
-        let Some((months, month)) =
-            part.pool.months.zip(part.month).filter(|(_, month)| self.measure.cycle.until < month.until)
-        else {
-            return;
-        };
+        let cycle = self.measure.cycle;
+        let crosses = |month: &Period| month.from < cycle.from || cycle.until < month.until;
+        let Some((months, month)) = part.pool.months.zip(part.month.filter(crosses)) else { return };
         for (index, used) in part.members.iter().map(|index| (*index, &self.used[*index])) {
             let balances = months.balances(month, &self.catalogue.sku(used.sku).id, &self.pool_name(keys));
             let units = [brought[index] - paid[index], paid[index]];

@@ -20,8 +20,9 @@ use crate::machine::encoding::wire_values;
 use crate::machine::query::View;
 use crate::machine::state::{RootRow, SlotData, join_of};
 use crate::pricing::catalogue::{Catalogue, MeterIndex};
-use crate::pricing::document::Aggregation;
+use crate::pricing::document::{Aggregation, Bucket};
 use crate::usage::counter::SideCell;
+use crate::usage::day_log;
 use crate::usage::observation::{Entry, Join, Observation, ObservationKey, entries_of, joined};
 use crate::usage::series::SeriesKey;
 
@@ -304,10 +305,17 @@ pub(in crate::machine) fn with_late(
 }
 
 fn join(series: &mut ArchivedCounters, late: ArchivedCounters, catalogue: &Catalogue) -> Result<(), String> {
-    let is_peak = catalogue.meter(series.meter).aggregation == Aggregation::Maximum;
-    for (bucket, own) in late.cells {
-        // A late total without a day must not be taken for a part of the day log.
-        let bucket = bucket.or((!series.days.is_empty()).then_some(0));
+    let meter = catalogue.meter(series.meter);
+    let is_peak = meter.aggregation == Aggregation::Maximum;
+    for (mut bucket, own) in late.cells {
+        // A monthly total has its late usage in its day log. Day 0 stands for usage without a day.
+        if meter.bucket == Bucket::Month && meter.sizes().is_empty() && (bucket.is_some() || !series.days.is_empty()) {
+            if series.days.is_empty() {
+                let undated = *series.cell(None);
+                day_log::update(&mut series.days, 0, |_| undated);
+            }
+            day_log::update(&mut series.days, bucket.take().unwrap_or(0), |known| known.join(own, is_peak));
+        }
         let cell = series.cell(bucket);
         cell.records = cell.records.saturating_add(own.records);
         cell.value = match is_peak {

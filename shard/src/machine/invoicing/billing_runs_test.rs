@@ -72,7 +72,7 @@ fn late_usage_is_billed_by_the_next_close_or_by_hand() {
     let archive = &store.archives[&cycles.archive_of(cycle("2024-09")).unwrap()];
     let catalogue = store.shard.blobs.0.values().next().unwrap();
     let counters = super::archive::read_archive(archive, catalogue).unwrap();
-    assert_eq!(Vec::from_iter(counters.iter().map(|counter| (counter.value, counter.records))), [(100, 1), (11, 3)]);
+    assert_eq!(Vec::from_iter(counters.iter().map(|counter| (counter.value, counter.records))), [(111, 4)]);
 
     // An estimate of an archived cycle says what a correction would come to.
     assert_eq!(store.push("2024-09", 9), "1 late");

@@ -115,7 +115,8 @@ impl RunContext<'_> {
             inputs.set_address(row.deciding_address(cycle, (own, inputs.address()), &catalogue.shared));
         }
         let [billed, current] = [inputs.machine, self.machine].map(Rules::of);
-        let is_older = current.has_open_items() && !billed.has_open_items() || current.holds_credited_usage && !billed.holds_credited_usage;
+        let is_older = current.has_open_items() && !billed.has_open_items()
+            || current.holds_credited_usage && !billed.holds_credited_usage;
         let credit_rules = (is_older && row.cycles.refunds_of(cycle).next().is_some()).then_some(self.machine);
         BillingRun { cycle, index: self.index, at: self.at, interim, cause, inputs, credit_rules }
     }

@@ -80,7 +80,7 @@ impl Original<'_> {
             return meter.each_record.as_ref().map_or(Ok(plain), |_| {
                 Err(invalid(format!(
                     "meter {} adjusts each record, and the quantity of record '{name}' is not remembered; state it in \
-                     `was`, or use 'usage retract'",
+                     `was`, or retract the record",
                     meter.id
                 )))
             });
@@ -104,9 +104,9 @@ impl Original<'_> {
             )));
         }
 
-        // A record of zero is one like any other, unless a correction has made it so.
-        let was_counted = known != RecordState::Retracted && (stored.is_some() || before != 0);
-        let is_counted = after != 0 || sent == 0 && was_counted;
+        // A record of zero counts like any other, until a correction states that quantity in `was`.
+        let was_counted = known != RecordState::Retracted && (stored.is_some() || before != 0 || sent == 0);
+        let is_counted = after != 0 || sent == 0 && was_counted && was.is_none();
         let counted = |quantity| rules.map_or(quantity, |rules| rules.counted(quantity));
         Ok(Correction {
             difference: counted(after).saturating_sub(counted(before)),

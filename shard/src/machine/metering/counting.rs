@@ -115,7 +115,13 @@ pub(super) fn count(
         add(of_bucket().0.value, quantity, meter.ceiling)?;
     }
     if record.may_subtract() && !late {
-        check_taken(meter, takeable(old, of_bucket()), quantity)?;
+        // An export can have a credit on another day than its charge.
+        let is_monthly_total = record.is_difference && meter.bucket_in(ordinal) == Bucket::Month;
+        check_taken(
+            meter,
+            if is_monthly_total { old.unwrap_or_default() } else { takeable(old, of_bucket()) },
+            quantity,
+        )?;
     }
 
     // Room for all of it.

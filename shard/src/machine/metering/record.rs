@@ -194,7 +194,8 @@ pub(super) fn id_reused(meter: &MeterRow) -> Refusal {
              send 2 to change 10 to 12)"
         }
     };
-    let problem = "a record with this id but different content was already counted and cannot be replaced";
+    let problem =
+        "a record with this id but different content or another time was already counted and cannot be replaced";
     Refusal::new(Reason::IdReused, format!("{problem}; {advice}"))
 }
 

@@ -159,6 +159,16 @@ impl State {
 }
 
 fn take_in(live: &mut LiveSlot, number: u32, transfer: &AccountTransfer, machine: u32) -> Result<(), Refusal> {
+    let customer = &live.data.roots[number];
+    if supports(machine, Feature::DayLogs) && transfer.at < customer.since() {
+        let detail = format!(
+            "customer '{}' starts at {}, so account '{}' cannot join it earlier; move the account from that time on",
+            transfer.to,
+            customer.since(),
+            transfer.account
+        );
+        return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
+    }
     let row = live.data.roots.row(number);
     let mut hierarchy = row.hierarchy.clone();
     let open = row.cycles.open;

@@ -203,7 +203,12 @@ fn counted_usage_limits_the_end_date() {
     assert_eq!(end_on(store, "2024-09-01"), Err(Reason::EffectiveTooEarly));
     assert_eq!(act(store, OffboardingAction::EndOn(Day(i32::MAX))), Err(Reason::InvalidValue));
     let (key, start) = (key("a", "monthly"), time("2024-10-20"));
-    store.shard.send("acme", "ids", HeadMode::ById, &[Row { number: 0, key, scale: 0, quantity: 5, start, corrects: false }]);
+    store.shard.send(
+        "acme",
+        "ids",
+        HeadMode::ById,
+        &[Row { number: 0, key, scale: 0, quantity: 5, start, corrects: false }],
+    );
     assert_eq!(act(store, OffboardingAction::EndNow), Err(Reason::EffectiveTooEarly));
     send(store, "a", "monthly", -5, "2024-10-20");
 

@@ -512,7 +512,8 @@ fn the_least_number_names_nothing() {
     let mut shard = World::new(0).shard;
     let of =
         |quantity| Row { key: key("a-acme", "users"), quantity, corrects: true, ..rows("a-acme", 1, &[0])[0].clone() };
-    let mut send = |quantity| shard.send("acme", "numbers", HeadMode::Sequenced { epoch: 1, previous: None }, &[of(quantity)]);
+    let mut send =
+        |quantity| shard.send("acme", "numbers", HeadMode::Sequenced { epoch: 1, previous: None }, &[of(quantity)]);
     assert_eq!(send(i128::MIN), "1 QUANTITY_TOO_LARGE", "it has no opposite");
     assert_eq!(send(i128::MIN + 1), "1 CORRECTION_TOO_LARGE", "it never came");
 }

@@ -175,7 +175,8 @@ impl Reconcile for Bookkeeper {
             let round = context.test_clock.as_ref().map(|clock| (clock.round(), work.has_jobs()));
             let has_work = work.look(context, shard).await;
             if let Some((clock, (round, had_jobs))) = context.test_clock.as_ref().zip(round) {
-                let is_idle = has_work == Some(false) && !had_jobs && !work.has_jobs() && !work.limits.1.lock().is_behind();
+                let is_idle =
+                    has_work == Some(false) && !had_jobs && !work.has_jobs() && !work.limits.1.lock().is_behind();
                 clock.report(round, (shard.id(), TimedLoop::Collection), is_idle);
             }
         });

@@ -390,8 +390,6 @@ export interface CloseReply {
   grace_until?: Instant;
   /** The number of usage series that the closed cycle has left without a charge. */
   unpriced_series: number;
-  /** A warning about an effect that you might not intend. Otherwise absent. */
-  warning?: string;
 }
 
 /** A rejection under a business rule, with a stable error code and a human-readable message. */
@@ -841,10 +839,7 @@ export interface QueryCostsReply {
   cost: Decimal;
   /** The rows, sorted by day and then by group. Rows without a day come first. Days without usage are omitted. */
   rows: Array<CostRow>;
-  /**
-   * The meters in the rows that have no daily totals. Their rows have no `day`. A meter has daily totals if its
-   * aggregation is `sum` or `count`, and its `bucket` is `day` or finer.
-   */
+  /** The meters whose rows have no `day`, because release 0.3.0 closed the cycle without their daily totals. */
   meters_without_days: Array<string>;
   /** The dimensions in which this customer's usage has a value, for use in `group_by`. */
   dimensions: Array<string>;
@@ -1666,7 +1661,7 @@ export interface CreateCustomerRequestInput {
   day?: Quantity;
   /**
    * Whether the plan's fees in advance are invoiced on the day they are due, instead of after the billing cycle.
-   * Defaults to the catalogue's `sign_up.at_once`, or else false.
+   * Defaults to the catalogue's `sign_up.at_once`, or else true.
    */
   at_once?: boolean;
   /** The first paid day after a free trial, such as `2026-10-01`. Overrides the plan's `trial_days`. */
@@ -3592,8 +3587,14 @@ export class Api {
    * closed, or a correction for late usage if it is. The call is idempotent and never bills a charge twice.
    * Roles: billing.
    */
-  async billsIssue(customer: string | number, cycle: string | number): Promise<CloseReply> {
-    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/cycles/${cycle}/issue`, body: {} });
+  async billsIssue(customer: string | number, cycle: string | number, options: {
+    /**
+     * Releases a correction that is held because its usage has a credit note: `same` if the credit note was for
+     * that usage, or `separate` if both count.
+     */
+    credit_notes?: string;
+  } = {}): Promise<CloseReply> {
+    return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/cycles/${cycle}/issue`, body: options });
   }
 
   /**
@@ -3655,7 +3656,8 @@ export class Api {
     trial_until?: string;
     /**
      * If true, one-time fees and fees in advance are billed separately on the day they fall due. Applies to
-     * `start`.
+     * `start`. Defaults to that of the parent or of an earlier subscription with this ID, then to the catalogue's
+     * `sign_up.at_once`, then to true.
      */
     at_once?: boolean;
     /**
@@ -4511,7 +4513,7 @@ export class Api {
     day?: Quantity;
     /**
      * Whether the plan's fees in advance are invoiced on the day they are due, instead of after the billing cycle.
-     * Defaults to the catalogue's `sign_up.at_once`, or else false.
+     * Defaults to the catalogue's `sign_up.at_once`, or else true.
      */
     at_once?: boolean;
     /** The first paid day after a free trial, such as `2026-10-01`. Overrides the plan's `trial_days`. */

@@ -250,7 +250,6 @@ class CloseReply:
     bills: list[BillSummary]
     grace_until: datetime | None = None
     unpriced_series: int
-    warning: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2364,11 +2363,11 @@ class Api:
         idempotent. Roles: billing."""
         return decode(CloseReply, self._call("POST", "/v1/customers/{customer}/cycles/{cycle}/close", {"customer": customer, "cycle": cycle}, {}, {}))
 
-    def bills_issue(self, customer: str | int, cycle: str | int) -> CloseReply:
+    def bills_issue(self, customer: str | int, cycle: str | int, *, credit_notes: str | None = None) -> CloseReply:
         """Issues a bill for a billing cycle's unbilled charges. The result is an interim bill if the cycle is not yet
         closed, or a correction for late usage if it is. The call is idempotent and never bills a charge twice. Roles:
         billing."""
-        return decode(CloseReply, self._call("POST", "/v1/customers/{customer}/cycles/{cycle}/issue", {"customer": customer, "cycle": cycle}, {}, {}))
+        return decode(CloseReply, self._call("POST", "/v1/customers/{customer}/cycles/{cycle}/issue", {"customer": customer, "cycle": cycle}, {}, {"credit_notes": credit_notes}))
 
     def bills_refund(self, customer: str | int, number: str | int, *, amount: Decimal | None = None, reason: str | None = None, reference: str | None = None) -> CloseReply:
         """Issues a credit note against a bill. The amount is capped at the part of the bill that has not been credited

@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 use crate::base::refusal::Reason;
 use crate::machine::command::{Command, Done};
 use crate::machine::tests::test_bill_store::{TestBillStore, money};
-use crate::machine::tests::test_shard::{Row, TestShard, rows, time};
+use crate::machine::tests::test_shard::{Row, TestShard, document, rows, time};
+use crate::pricing::catalogue::Catalogue;
 use crate::usage::segment_writer::HeadMode;
 
 fn put(store: &mut TestBillStore, effective: &str, list: &str, entries: Value) -> Result<Done, Reason> {

@@ -30,7 +30,7 @@ class SignUp(PriceListTest):
         return cycles["first"], cycles.get("day"), cycles.get("zone"), main["from"][:10], main.get("at_once", False)
 
     def test_cycles_start_at_midnight_on_the_day_of_the_sign_up(self):
-        reply = self.sign_up("acme", plan="pro", since="2026-07-20", zone="Asia/Tokyo")
+        reply = self.sign_up("acme", plan="pro", since="2026-07-20", zone="Asia/Tokyo", at_once=False)
         self.assertEqual(reply["warnings"], [])
         self.use("acme", "2026-08-19T14:59:00Z", "2026-08-19T15:00:00Z", "2026-09-01T00:00:00Z")
         for cycle in ("2026-07", "2026-08"):
@@ -41,9 +41,10 @@ class SignUp(PriceListTest):
         self.shop.run("bills verify bills.json")
 
     def test_a_trial_can_set_the_billing_day(self):
-        self.sign_up("acme", plan="trial", since="2026-08-03")
-        self.assertEqual(self.terms("acme"), ("2026-07", 17, None, "2026-08-03", True))
-        self.shop.run("customers create late --plan pro --since 2026-07-03 --trial-until 2026-08-10 --day 1 --close manual")
+        self.sign_up("acme", plan="trial", since="2026-08-03", at_once=False)
+        self.assertEqual(self.terms("acme"), ("2026-07", 17, None, "2026-08-03", False))
+        options = "--since 2026-07-03 --trial-until 2026-08-10 --day 1 --at-once=false --close manual"
+        self.shop.run(f"customers create late --plan pro {options}")
         for customer in ("acme", "late"):
             self.close(customer, "2026-07")
             self.close(customer, "2026-08")

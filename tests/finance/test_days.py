@@ -117,7 +117,9 @@ class Days(ClockTest):
             self.node.run(f"subscriptions change triple --customer {meter} --from 2026-04-21 --settle time")
 
         costs = self.request("GET /v1/customers/calls/costs?cycle=2026-04&window=day")["rows"]
-        self.assertEqual([(row["day"], Decimal(row["subtotal"])) for row in costs], [("2026-04-05", 100), ("2026-04-25", 90)])
+        self.assertEqual(
+            [(row["day"], Decimal(row["subtotal"])) for row in costs], [("2026-04-05", 100), ("2026-04-25", 90)]
+        )
         self.advance("2026-05-07")
         for meter, (_, amount) in cases.items():
             self.assertEqual(self.payables(meter), [amount], meter)

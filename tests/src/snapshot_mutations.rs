@@ -32,7 +32,7 @@ pub fn stripped_fields(bug: ClusterBug) -> Option<fn(&mut SlotPart)> {
         ClusterBug::CutForgotten => Some(forgotten_cuts::forget_cuts),
         // Zigzag: one more of what was counted.
         ClusterBug::FlippedCounter => Some(|part| {
-            if let Some(cells) = part.cells.first_mut() {
+            if let Some(cells) = part.dated_cells.first_mut().or(part.cells.first_mut()) {
                 *cells = with_one_more(cells).expect("a lane has a cell");
             } else if let Some(cell) = part.buckets.first_mut() {
                 cell.low = cell.low.wrapping_add(2);

@@ -56,8 +56,10 @@ export async function manage() {
     customer.grantCoupon({ id: "launch", percent: 25, months: 3 }),
     customer.addAccount("c-17-eu"),
   ]);
-  const [issued] = await customer.issueInvoices();
-  const payable = (await customer.invoice(issued.number)).detail?.payable;
+  await customer.issueInvoices();
+  // The fee is invoiced at once, and later invoices adjust it.
+  const invoices = await Promise.all((await customer.invoices()).map(({ number }) => customer.invoice(number)));
+  const payable = invoices.reduce((sum, { detail }) => sum + Number(detail?.payable), 0).toFixed(2);
   const replies = [
     await customer.cancelSubscription(),
     await customer.topUp("99.50", { id: "order" }),

@@ -56,15 +56,15 @@ async fn issue_bills(shop: &Shop) -> anyhow::Result<()> {
         }
     }
     shop.run(&format!("apply -f {}", shop.file("store.yaml", &documents)?)).await?;
-    shop.run("subscriptions start team --customer plan --from 2026-09-16").await?;
+    shop.run("subscriptions start team --customer plan --from 2026-09-16 --at-once=false").await?;
     shop.run(&format!("usage push -f {}", shop.file("usage.csv", &usage)?)).await?;
     shop.bill(1).await?;
 
     shop.run("bills refund --customer refunded --bill refunded-0001 --amount 66.37 --reason outage").await?;
-    for id in ["late", "refunded"] {
+    for (id, decision) in [("late", ""), ("refunded", " --credit-notes separate")] {
         let less = shop.file(&format!("{id}.csv"), &format!("{header}{id},{id},api,calls,-400,2026-09-05,{id}0\n"))?;
         shop.run(&format!("usage push -f {less}")).await?;
-        shop.run(&format!("bills issue --customer {id} --cycle 2026-09")).await?;
+        shop.run(&format!("bills issue --customer {id} --cycle 2026-09{decision}")).await?;
     }
     for (id, amount) in [("rates", "63.46"), ("gross", "60.77"), ("zero", "10"), ("credit", "11.90"), ("yen", "1190")] {
         shop.run(&format!("bills refund --customer {id} --bill {id}-0001 --amount {amount} --reason outage")).await?;

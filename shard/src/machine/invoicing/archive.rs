@@ -276,10 +276,18 @@ fn join_all<'s>(
     // Stable: the parts of a series are joined in the order in which they came.
     parts.sort_by(|one, other| one.key.cmp(&other.key));
     let mut all: Vec<ArchivedCounters> = Vec::with_capacity(parts.len());
-    for next in parts {
+    for mut next in parts {
         match all.last_mut().filter(|last| last.key.cmp(&next.key).is_eq()) {
             Some(last) => join(last, next, catalogue)?,
-            None => all.push(next),
+            None => {
+                // A series can have nothing but late usage.
+                let is_monthly = catalogue.meter(next.meter).bucket == Bucket::Month;
+                if is_monthly && next.cells.first().is_some_and(|(bucket, _)| bucket.is_some()) {
+                    let cells = std::mem::take(&mut next.cells);
+                    join_cells(&mut next, cells, catalogue)?;
+                }
+                all.push(next);
+            }
         }
     }
     Ok(all)
@@ -304,10 +312,14 @@ pub(in crate::machine) fn with_late(
     Ok(whole)
 }
 
-fn join(series: &mut ArchivedCounters, late: ArchivedCounters, catalogue: &Catalogue) -> Result<(), String> {
+fn join_cells(
+    series: &mut ArchivedCounters,
+    cells: impl IntoIterator<Item = (Option<u16>, SideCell)>,
+    catalogue: &Catalogue,
+) -> Result<(), String> {
     let meter = catalogue.meter(series.meter);
     let is_peak = meter.aggregation == Aggregation::Maximum;
-    for (mut bucket, own) in late.cells {
+    for (mut bucket, own) in cells {
         // A monthly total has its late usage in its day log. Day 0 stands for usage without a day.
         if meter.bucket == Bucket::Month && meter.sizes().is_empty() && (bucket.is_some() || !series.days.is_empty()) {
             if series.days.is_empty() {
@@ -323,6 +335,11 @@ fn join(series: &mut ArchivedCounters, late: ArchivedCounters, catalogue: &Catal
             false => cell.value.checked_add(own.value).ok_or("a usage counter overflows 128 bits")?,
         };
     }
+    Ok(())
+}
+
+fn join(series: &mut ArchivedCounters, late: ArchivedCounters, catalogue: &Catalogue) -> Result<(), String> {
+    join_cells(series, late.cells, catalogue)?;
     for (at, own) in late.observations {
         match series.observations.entry(at) {
             std::collections::btree_map::Entry::Vacant(vacant) => {

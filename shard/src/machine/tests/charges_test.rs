@@ -290,11 +290,11 @@ fn named_hours_price_what_was_used_in_them() {
     assert_eq!(bodies[0].items[0].counted.records, 2);
     let unpriced = &bodies[0].unpriced[0];
     assert_eq!((unpriced.counted.to_string().as_str(), unpriced.reason), ("4", UnpricedReason::NoSku));
-    // A correction is of the hour of what it corrects. Only one that came after the close can be of another, and then
-    // it takes off what it corrects.
+    // A correction counts in the hour of its record, whatever time it states.
     let mut rows = records(&["a 5 2026-09-01T08:00:00Z", "a -2 2026-09-01T20:00:00Z"]);
     rows[1].corrects = Some("r-0".to_owned());
-    assert_eq!(shop.run(&rows).1, [Reason::CorrectionTooLarge]);
+    let (bodies, rejections) = shop.run(&rows);
+    assert_eq!((lines(&bodies), rejections), (vec!["usage a m 1 3 2 6".to_owned()], vec![]));
     Case::new(shop.catalogue.clone()).usage(&["a s m - 5 8", "a s m - -2 20"]).check(&["usage a m 1 3 2 6"]);
     // A fee for nothing is due at the SKU that is subscribed to.
     shop.catalogue["prices"][0]["minimum"] = json!("9");

@@ -13,7 +13,7 @@ const DOCUMENTS = [
     currency: "EUR",
     effective: LAST_MONTH,
     meters: [
-      { id: "tokens", service: "llm", usage_type: "tokens", scale: 0, bucket: "day", attributes: ["api_key"] },
+      { id: "tokens", service: "llm", usage_type: "tokens", scale: 0, attributes: ["api_key"] },
       { id: "storage", service: "llm", usage_type: "storage" },
     ],
     skus: [
@@ -50,11 +50,10 @@ describe("the cost chart", { skip }, () => {
       ["<b>batch</b>", "5.00"],
       ["None", "4.00"],
     ]);
-    await page.getByText("EUR 4.00 that cannot be shown by day. There are no daily totals for storage.").waitFor();
     await page.getByText("Daily totals", { exact: true }).click();
     assert.deepEqual(await cells(page, "Cost, EUR by day"), [
       [`${LAST_MONTH}-03`, "10.00"],
-      [`${LAST_MONTH}-04`, "25.00"],
+      [`${LAST_MONTH}-04`, "29.00"],
     ]);
     await checkLayout(page, "costs");
 

@@ -61,7 +61,7 @@ const DOCUMENTS = [
     kind: "Contract",
     customer: "cedar",
     effective: LAST_MONTH,
-    subscriptions: [{ id: "main", plan: "team", seats: "4", from: `${LAST_MONTH}-01` }],
+    subscriptions: [{ id: "main", plan: "team", seats: "4", from: `${LAST_MONTH}-01`, at_once: false }],
   },
 ];
 

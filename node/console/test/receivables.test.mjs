@@ -40,7 +40,7 @@ const DOCUMENTS = [
     customer: "birch",
     effective: FIRST_MONTH,
     bill_to: [{ name: "Birch <b>AG</b>", payment_days: 14 }],
-    subscriptions: [{ id: "main", plan: "team", from: `${FIRST_MONTH}-01` }],
+    subscriptions: [{ id: "main", plan: "team", from: `${FIRST_MONTH}-01`, at_once: false }],
   },
 ];
 

@@ -174,7 +174,7 @@ impl PlanTerms {
         if self.coverages.is_empty() {
             return Timestamp(times.until.0 - 1);
         }
-        let plans = self.coverages(user).flat_map(|own| &own.plans).filter(|(time, _)| time.from < times.until);
+        let plans = self.coverages(user).flat_map(|cover| &cover.plans).filter(|(time, _)| time.from < times.until);
         Timestamp(plans.map(|(time, _)| time.until).max().map_or(times.until, |end| end.min(times.until)).0 - 1)
     }
 

@@ -268,7 +268,7 @@ impl<'a> Measure<'a> {
         }
         let entries = self.level_entries(series);
         let integral = |own: ActivePeriod| observation::integral(own.entries(&entries), &own.period, &leveling(meter));
-        series.active_within(time).filter_map(|own| integral(own).ok()).sum()
+        series.active_within(time).filter_map(|period| integral(period).ok()).sum()
     }
 
     /// What several series keep, as (instant, id, place of the series, value), in order.

@@ -29,13 +29,13 @@ impl<'a> Measure<'a> {
         MeasuredSeries { value, shown: i128::try_from(shown).unwrap_or(i128::MAX), sum, ..part }
     }
 
-    /// What one series grows by within a time.
+    /// The growth of one series within a period.
     pub fn growth(&self, series: &MeasuredSeries, time: &Period) -> i128 {
         let growth = self.until(&[series], time.until) - self.until(&[series], time.from);
         i128::try_from(growth).unwrap_or(i128::MAX).max(0)
     }
 
-    /// What the whole series of some parts come to together before a local time. They have one aggregation.
+    /// The combined quantity of the members' whole series before a local time. They have one aggregation.
     pub fn until(&self, members: &[&MeasuredSeries], end: Timestamp) -> I256 {
         let Some(meter) =
             members.first().filter(|_| end > self.cycle.from).map(|first| self.catalogue.meter(first.meter))

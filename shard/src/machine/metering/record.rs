@@ -54,7 +54,7 @@ pub(super) struct Record<'a> {
     pub amount: Option<i128>,
     /// The reference to the record that it corrects; empty where it corrects none.
     pub corrected: &'a [u8],
-    /// What is known of that record.
+    /// The known state of the corrected record.
     pub original: RecordState,
     /// It is the difference of a restated total, which may be negative.
     pub is_difference: bool,
@@ -199,8 +199,8 @@ pub(super) fn id_reused(meter: &MeterRow) -> Refusal {
     Refusal::new(Reason::IdReused, format!("{problem}; {advice}"))
 }
 
-/// What a record leaves beside a sum: what it is of, the entry, and how it joins others. `cycle` is its local cycle, if
-/// the shard keeps days.
+/// A record's observation: its key, its entry, and the rule that merges it with others. `cycle` is the record's local
+/// cycle, if the shard keeps days.
 pub(super) fn note(
     meter: &MeterRow,
     record: &Record<'_>,

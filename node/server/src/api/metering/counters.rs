@@ -57,10 +57,10 @@ pub async fn get(context: &Arc<Context>, request: GetUsageRequest) -> Result<Get
             // Only what is on the page is put into words: a customer may have a million counters.
             let all = wanted.flat_map(|line| {
                 let meter = view.meter_row(&root, &line.meter);
-                counters_out(line, meter, cycle, &hierarchy.calendar).map(move |own| (line, own))
+                counters_out(line, meter, cycle, &hierarchy.calendar).map(move |counter| (line, counter))
             });
             let key = |(line, counter): &(&UsageLine, UsageCounter)| (line.series.clone(), line.bucket, counter.late);
-            let mut page: Vec<_> = all.skip_while(|own| Some(key(own)) <= after).take(rows + 1).collect();
+            let mut page: Vec<_> = all.skip_while(|row| Some(key(row)) <= after).take(rows + 1).collect();
             let next = if page.len() > rows { key_out(key(&page[rows - 1])) } else { String::new() };
             page.truncate(rows);
             (page.into_iter().map(|(_, counter)| counter).collect(), next)

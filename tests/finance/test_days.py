@@ -22,6 +22,9 @@ meters:
   - { id: seats, service: app, usage_type: seats, aggregation: latest }
   - { id: disk, service: app, usage_type: disk, aggregation: time_weighted }
   - { id: seconds, service: app, usage_type: seconds, each_record: { minimum: "30", step: "6" } }
+  - { id: graduated, service: app, usage_type: graduated }
+  - { id: volume, service: app, usage_type: volume }
+  - { id: daily, service: app, usage_type: daily }
 skus:
   - { id: calls, match: { usage_type: calls }, unit: calls, rate: "0.10" }
   - { id: peak, match: { usage_type: peak }, unit: servers, rate: "2" }
@@ -29,7 +32,18 @@ skus:
   - { id: seats, match: { usage_type: seats }, unit: seats, rate: "2" }
   - { id: disk, match: { usage_type: disk }, unit: GB, rate: "2" }
   - { id: seconds, match: { usage_type: seconds }, unit: seconds, price: seconds }
-prices: [{ id: seconds, model: per_unit, rate: "1", per_record: "5" }]
+  - { id: graduated, match: { usage_type: graduated }, unit: units, price: graduated }
+  - { id: volume, match: { usage_type: volume }, unit: units, price: volume }
+  - { id: daily, match: { usage_type: daily }, unit: units, price: daily }
+prices:
+  - { id: seconds, model: per_unit, rate: "1", per_record: "5" }
+  - id: graduated
+    model: graduated
+    free_units: "10"
+    pool: { period: contract_year }
+    tiers: [{ up_to: "100", rate: "1" }, { rate: "0.5" }]
+  - { id: volume, model: volume, pool: { period: contract_year }, tiers: [{ up_to: "100", rate: "1" }, { rate: "0.5" }] }
+  - { id: daily, model: graduated, pool: { period: day }, tiers: [{ up_to: "100", rate: "1" }, { rate: "0.5" }] }
 ---
 { kind: Plan, name: list, catalogue: app, effective: 2026-01-01 }
 ---
@@ -197,6 +211,59 @@ class Days(ClockTest):
             self.node.run(f"bills void --customer {name} --bill {name}-0001 --reason Address")
             self.assertEqual(sum(self.payables(name)), 72 + correction)
         self.assertNotIn("unbillable", self.node.run("work list"))
+
+    def test_a_credited_interim_bill_holds_the_close_although_new_usage_outweighs_the_correction(self):
+        self.advance("2026-07-06")
+        for name in ("same", "separate"):
+            self.sign_up(name, since="2026-07-01")
+            self.use(name, "calls", 1000, "07-05", id="a")
+            self.use(name, "calls", -100, "07-05", corrects="a")
+            self.node.run(f"bills issue --customer {name} --cycle 2026-07")
+            self.node.run(f"bills refund --customer {name} --bill {name}-0001 --line 1 --amount 60 --reason Miscount")
+            self.use(name, "calls", -400, "07-05", corrects="a")
+            self.use(name, "calls", 600, "07-05")
+        self.advance("2026-08-07")
+        self.assertEqual(self.node.run("work list").count("--credit-notes"), 4)
+
+        # With tax, 900 calls cost 108, the removed calls 48 and the new ones 72.
+        for name, second in [("same", 72), ("separate", 24)]:
+            self.node.run(f"bills issue --customer {name} --cycle 2026-07 --credit-notes {name}")
+            self.advance()
+            self.assertEqual(self.payables(name), [108, -60, second])
+            self.verify(name, "2026-07")
+
+        # The credit notes have 12 and 60 left. The next correction is worth 24, and the late calls 36.
+        self.advance("2026-08-08")
+        for name, third in [("same", 24), ("separate", 36)]:
+            self.use(name, "calls", -200, "07-05", corrects="a")
+            self.use(name, "calls", 300, "07-20")
+            self.assertIn("UNBILLABLE", self.node.attempt(f"bills issue --customer {name} --cycle 2026-07").stderr)
+            self.node.run(f"bills issue --customer {name} --cycle 2026-07 --credit-notes same")
+            self.assertEqual(self.payables(name)[-1], third)
+            self.verify(name, "2026-07")
+
+    def test_a_price_with_a_pool_period_changes_from_a_day(self):
+        quantities = {"graduated": (60, 80, 20), "volume": (30, 40, 50), "daily": (120, 120, 10)}
+        tiers = [{"up_to": "100", "rate": "2"}, {"rate": "1.5"}]
+        for name in quantities:
+            self.sign_up(name)
+            self.request("POST /v1/catalogues/app/price-changes", {"sku": name, "from": "2026-04-29", "tiers": tiers})
+        self.advance("2026-05-03")
+        for name, parts in quantities.items():
+            for quantity, day in zip(parts, ["04-28", "04-29", "05-02"], strict=True):
+                self.use(name, name, quantity, day)
+        self.advance("2026-06-07")
+        self.assertEqual(self.payables("graduated"), [50 * 1 + 50 * 2 + 30 * 1.5, 20 * 1.5])
+        self.assertEqual(self.payables("volume"), [30 * 1 + 40 * 2, 30 * 0.5 + 90 * 1.5 - 110])
+        self.assertEqual(self.payables("daily"), [100 * 1 + 20 * 0.5 + 100 * 2 + 20 * 1.5, 10 * 2])
+
+        self.use("graduated", "graduated", 20, "04-10")
+        self.use("volume", "volume", 20, "04-10")
+        for name, year in [("graduated", 70 * 1 + 30 * 2 + 70 * 1.5), ("volume", 50 * 0.5 + 90 * 1.5)]:
+            self.node.run(f"bills issue --customer {name} --cycle 2026-04")
+            self.advance()
+            self.assertEqual(sum(self.payables(name)), year)
+            self.verify(name, "2026-05")
 
     def test_tiers_follow_the_months_of_a_plan(self):
         self.sign_up("aligned", since="2026-04-20", plan="pro")

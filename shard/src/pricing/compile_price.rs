@@ -136,12 +136,7 @@ impl Compiler<'_> {
             );
             return Vec::new();
         }
-        let is_whole = price.pool.as_ref().is_none_or(|pool| pool.period == PoolPeriod::Cycle);
-        let has = [
-            ("prorate", price.prorate != PriceProrate::None),
-            ("reached_by", !price.reached_by.is_empty()),
-            ("pool.period", !is_whole),
-        ];
+        let has = [("prorate", price.prorate != PriceProrate::None), ("reached_by", !price.reached_by.is_empty())];
         for (what, _) in has.iter().filter(|(_, has)| *has) {
             let message = format!("price {id} cannot combine `changes` with `{what}`");
             self.problems.error(
@@ -206,7 +201,8 @@ impl Compiler<'_> {
             self.problems.error(&path, message, format!("remove `{what}`, or use `period: cycle`"));
         }
         let is_plain = |tier: &TierDocument| tier.flat.is_none() && tier.block.is_none() && tier.cap.is_none();
-        if price.model == Model::Volume && !price.tiers.iter().all(is_plain) {
+        let ladders = || price.changes.iter().map(|change| &change.tiers).chain([&price.tiers]);
+        if price.model == Model::Volume && !ladders().flatten().all(is_plain) {
             let message = format!(
                 "price {id} has `model: volume` and `period: contract_year`, so its tiers cannot set `flat`, `block` \
                  or `cap`"
@@ -217,8 +213,8 @@ impl Compiler<'_> {
                 "give the tiers only a `rate`, or set the price's `model` to `graduated` or `stairstep`",
             );
         }
-        let flats = price.tiers.iter().map(|tier| tier.flat.as_ref().and_then(|flat| flat.parse::<Money>().ok()));
-        let rise = flats.map(Option::unwrap_or_default).is_sorted();
+        let flat = |tier: &TierDocument| tier.flat.as_ref().and_then(|flat| flat.parse::<Money>().ok());
+        let rise = ladders().all(|tiers| tiers.iter().map(|tier| flat(tier).unwrap_or_default()).is_sorted());
         if price.model == Model::Stairstep && !rise {
             let message = format!(
                 "price {id} has `model: stairstep` and `period: contract_year`, so its flat fees cannot decrease from \

@@ -403,16 +403,7 @@ fn changes_of_a_price_are_on_days() {
         &["prices[1].changes[0].tiers: price box has `model: per_unit`, which does not support `tiers`; set `model`"],
     );
 
-    // Daily pools and percentages allow no changes.
-    check(
-        |value| {
-            let tiers = json!([{"rate": "1"}]);
-            value["prices"][0]["changes"] = json!([{"from": "2024-09-16", "tiers": tiers}]);
-            value["prices"][0]["pool"] = json!({"period": "day"});
-        },
-        &["prices[0].changes: price s3 cannot combine `changes` with `pool.period`; remove `pool.period`, or change \
-             the"],
-    );
+    // Percentages allow no changes.
     check(
         |value| {
             value["prices"][0] = json!({"id": "s3", "model": "percentage", "percent": "1",

@@ -131,19 +131,20 @@ impl Ladder {
     }
 
     /// Charges `units` on top of the `begin` that earlier months of a contract year have. What those cost more or less
-    /// by now is up to the year. `None` on overflow.
-    pub fn charge_from(&self, begin: Quantity, units: Quantity) -> Option<Vec<Slice>> {
+    /// by now is up to the year. The `whole` year so far selects a volume tier. `None` on overflow.
+    pub fn charge_from(&self, begin: Quantity, units: Quantity, whole: Quantity) -> Option<Vec<Slice>> {
         let end = begin.checked_add(units)?;
         let amount = match self.model {
             _ if units.is_zero() => return Some(Vec::new()),
             // By the heights, so that rounding is no difference where the tier was reached before.
-            Model::Volume => self.cost_at(end.0, end.0)?.checked_sub(self.cost_at(begin.0, end.0)?)?,
+            Model::Volume => self.cost_at(end.0, whole.0)?.checked_sub(self.cost_at(begin.0, whole.0)?)?,
             Model::Stairstep | Model::Package => self.cost(end.0)?.checked_sub(self.cost(begin.0)?)?,
             Model::PerUnit | Model::Graduated | Model::Percentage | Model::GraduatedPercentage | Model::Dynamic => {
                 return self.slices_between(begin, end);
             }
         };
-        Some(vec![Slice { tier: self.reached(end), quantity: units, amount: Money(amount) }])
+        let tier = self.reached(if self.model == Model::Volume { whole } else { end });
+        Some(vec![Slice { tier, quantity: units, amount: Money(amount) }])
     }
 
     /// What some units cost at the tier that `whole` units reach; no units cost nothing. `None` on overflow.
@@ -409,7 +410,7 @@ mod tests {
 
             let (mut height, mut cost) = (0, 0);
             for units in months.into_iter().map(|units| units * unit / 2) {
-                let slices = ladder.charge_from(Quantity(height), Quantity(units)).unwrap();
+                let slices = ladder.charge_from(Quantity(height), Quantity(units), Quantity(height + units)).unwrap();
                 prop_assert_eq!(slices.iter().map(|slice| slice.quantity.0).sum::<i128>(), units);
                 prop_assert!(slices.iter().all(|slice| slice.quantity >= Quantity::ZERO));
                 (height, cost) = (height + units, cost + slices.iter().map(|slice| slice.amount.0).sum::<i128>());

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ethnum::I256;
 
-use super::day_log;
+use super::day_log::{self, SideCell};
 use crate::base::money::{SCALE, print_scaled};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{DAY, Period, Timestamp};
@@ -291,10 +291,33 @@ pub fn entries_of(joined: BTreeMap<i128, Observation>, join: Join) -> Vec<Entry>
     all.into_iter().flat_map(|(at, observations)| Entry::all_of(at, observations, join)).collect()
 }
 
-/// The key of the entry that says, as a negative value, how many records of a bucket are corrections or were retracted.
-/// It is below all other keys of a meter that accepts corrections.
+/// The key of a bucket's [`CorrectionTally`]. It is below all other keys of a meter that accepts corrections.
 pub fn correction_key(bucket: Option<u16>) -> i128 {
     -1 - i128::from(bucket.unwrap_or(0))
+}
+
+/// The effect of corrections on a bucket, apart from its total.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CorrectionTally {
+    /// Records that are corrections or were retracted. Its entry has them as a negative value.
+    pub uncharged: u8,
+    /// The quantity that they have removed after a bill. Its entry has that in a day log, so that entries add up.
+    pub removed: i128,
+}
+
+impl From<CorrectionTally> for Observation {
+    fn from(tally: CorrectionTally) -> Observation {
+        let mut log = Vec::new();
+        day_log::update(&mut log, 0, |_| SideCell { value: tally.removed, records: (tally.removed != 0).into() });
+        Observation { value: -i128::from(tally.uncharged), id: log.into(), ..Observation::default() }
+    }
+}
+
+/// The buckets that have a [`CorrectionTally::removed`], each with that quantity.
+pub fn removed_usage(entries: &[Entry]) -> impl Iterator<Item = (u16, i128)> + '_ {
+    entries.iter().take_while(|entry| entry.at <= correction_key(None)).filter_map(|entry| {
+        Some((u16::try_from(correction_key(None) - entry.at).ok()?, day_log::entries(&entry.id).next()?.1.value))
+    })
 }
 
 /// The values that count: those that came more often than they were taken back.

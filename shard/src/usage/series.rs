@@ -80,6 +80,11 @@ impl SeriesKey {
         let (operation, region) = (operation.into(), region.into());
         SeriesKey { account, dimensions: Arc::new(Dimensions { service, usage_type, operation, region, attributes }) }
     }
+
+    /// A hash that is the same in every release.
+    pub fn stable_hash(&self) -> u64 {
+        series_hash(self.account.as_str(), dimensions_hash(&definition_of(self)))
+    }
 }
 
 // As for `Dimensions`, which the series of one slot share.
@@ -240,6 +245,13 @@ pub fn dimensions_hash(definition: &Definition<'_>) -> u64 {
 /// A hash of an account with its dimensions, the same whatever their numbers.
 pub fn series_hash(account: &str, dimensions: u64) -> u64 {
     xxhash_rust::xxh3::xxh3_64_with_seed(account.as_bytes(), dimensions)
+}
+
+/// Dimensions in the form that the series table looks up. It ignores the account and the scale.
+pub(crate) fn definition_of(dimensions: &Dimensions) -> Definition<'_> {
+    let Dimensions { service, usage_type, operation, region, attributes } = dimensions;
+    let attributes = attributes.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+    Definition { scale: 0, account: "", service, usage_type, operation, region, attributes }
 }
 
 fn is_same(dimensions: &Dimensions, definition: &Definition<'_>) -> bool {

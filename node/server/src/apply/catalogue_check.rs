@@ -13,6 +13,8 @@ use reckoner_shard::base::time::{CycleOrDay, Timestamp};
 use reckoner_shard::contract::shared;
 use reckoner_shard::pricing::catalogue::{Catalogue, Meter};
 use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_shard::pricing::document_pool::PoolPeriod;
+use reckoner_shard::pricing::document_price::PriceDocument;
 
 use super::catalogue_versions::{CatalogueVersions, NewVersion};
 use super::checking::{PROBLEMS_MAX, on_worker, unknown};
@@ -36,6 +38,13 @@ pub(super) async fn check(
     if has_floor_terms && !upgrade::is_supported(context, Feature::FloorTerms).await {
         let why = "a new minimum in a shared contract needs every node to run this release".to_owned();
         return Ok((None, vec![unknown("shared", why, "finish the upgrade and try again")]));
+    }
+    let changes_pool = |price: &PriceDocument| {
+        !price.changes.is_empty() && price.pool.as_ref().is_some_and(|pool| pool.period != PoolPeriod::Cycle)
+    };
+    if document.prices.iter().any(changes_pool) && !upgrade::is_supported(context, Feature::DayLogs).await {
+        let why = "`changes` of a price with a `pool.period` need every node to run this release".to_owned();
+        return Ok((None, vec![unknown("prices", why, "finish the upgrade and try again")]));
     }
     let (copy, replaced) = (document.clone(), base.clone());
     let compile = move || {

@@ -43,10 +43,11 @@ pub fn refund_under(
 }
 
 /// Applies the credit notes of a cycle to its new `bills`. `earlier` are the cycle's documents that stay valid, and
-/// `voided` those that the bills replace. Returns the credit notes to issue again.
+/// `voided` those that the bills replace. If the bills absorb credit notes, `uncorrected` has them without their new
+/// corrections, sorted by payer. Returns the credit notes to issue again.
 pub(crate) fn limit_bills<'v>(
     input: &FoldInput<'_>,
-    bills: &mut [BillBody],
+    (bills, uncorrected): (&mut [BillBody], &[BillBody]),
     (earlier, voided): (&[BillBody], &'v [BillBody]),
     rules: Rules,
 ) -> Result<Vec<ReissuedNote<'v>>, FoldError> {
@@ -65,7 +66,9 @@ pub(crate) fn limit_bills<'v>(
             difference.credit_rules = Some(rules.machine);
         }
         if rules.has_open_items() {
-            match limit_bill(input, bill, &earlier, &voided) {
+            let uncorrected =
+                uncorrected.binary_search_by_key(&&bill.payer, |other| &other.payer).map(|at| &uncorrected[at]);
+            match limit_bill(input, (bill, uncorrected.ok()), &earlier, &voided) {
                 Some(notes) => {
                     reissued.extend(notes);
                     continue;

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use smallvec::smallvec;
 
-use super::year_cost::YearCost;
-use super::year_ladders::{YearLadders, year_of_fold};
+use super::year_cost::{PricedUnits, YearCost};
+use super::year_ladders::{YearLadders, changed_units, year_of_fold};
 use crate::base::id::{AccountId, PriceId};
 use crate::base::money::{Money, Quantity};
 use crate::base::time::{CycleId, Period, Timestamp};
@@ -16,6 +16,7 @@ use crate::billing::adjustments::year_returns::EarlierCharges;
 use crate::billing::body::bill::{PricePart, Source};
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::rating::attribute::{Parts, prorata};
+use crate::billing::rating::part::windows_of;
 use crate::billing::rating::rating_input::IdleSeries;
 use crate::billing::rating::usage_stage::{ChargeReason, Draw, Members, UsageStage, sum};
 use crate::contract::balance::{BalanceKey, BalanceKind};
@@ -24,6 +25,7 @@ use crate::contract::year::{PoolYear, pool_balance};
 use crate::pricing::catalogue::{Price, PriceIndex};
 use crate::pricing::document_pool::PoolPeriod;
 use crate::pricing::pool::SplitKey;
+use crate::pricing::rate::Ladder;
 
 /// Whose pool of a price's is meant: a payer's, or that of all together.
 pub(super) fn owner<'p>(price: &Price, payer: &'p AccountId) -> Option<&'p AccountId> {
@@ -85,10 +87,10 @@ impl YearPool<'_> {
         BalanceKey { period, ..self.balance(BalanceKind::PoolShortfall) }
     }
 
-    /// What the year costs where the cycle has `used` units in all. `None` on overflow.
-    fn cost(&self, ladders: &YearLadders<'_>, used: i128) -> Option<YearCost> {
+    /// The year's cost, given the cycle's `own` parts. `None` on overflow.
+    fn cost(&self, ladders: &YearLadders<'_>, own: &[PricedUnits<'_>]) -> Option<YearCost> {
         let counted = [BalanceKind::PoolUnits, BalanceKind::PoolFree].map(|kind| self.balance(kind));
-        YearCost::of(&ladders.months(self.price, &counted, used)?)
+        YearCost::of(&ladders.parts(&counted, own)?)
     }
 }
 
@@ -113,26 +115,43 @@ impl<'a> UsageStage<'a> {
         let (price, ladders) = (year.price, self.context.ladders);
         let overflow = || overflow(&price.id);
         let first = self.charges.len();
-        let came = self.amounts(members, None);
-        let used = sum(&came).ok_or_else(overflow)?;
+        let changes = price.ladders(&self.measure.cycle);
+        let windows = if changes.len() > 1 { windows_of(&changes) } else { Vec::new() };
+        let part = |(at, (_, ladder)): (usize, &(u32, &'a Ladder))| {
+            Some(PricedUnits { price, ladder, units: sum(&self.amounts(members, windows.get(at)))? })
+        };
+        let parts: Vec<_> = changes.iter().enumerate().map(part).collect::<Option<_>>().ok_or_else(overflow)?;
+        let used = sum(&self.amounts(members, None)).ok_or_else(overflow)?;
 
         let (paid, free) = (year.balance(BalanceKind::PoolUnits), year.balance(BalanceKind::PoolFree));
-        let of_year = year.cost(&ladders, used).ok_or_else(overflow)?;
+        let of_year = year.cost(&ladders, &parts).ok_or_else(overflow)?;
         let free_units = of_year.free - ladders.before(&free);
 
         // While corrections of earlier months are due, free units may be more than was used, or below zero.
         let shown = free_units.min(used).max(0);
-        let source = Source::FreeUnits { price: price.id.clone() };
-        self.give_free(Quantity(shown), price.attribution, source, pool, members, None)?;
+        if windows.is_empty() {
+            let source = Source::FreeUnits { price: price.id.clone() };
+            self.give_free(Quantity(shown), price.attribution, source, pool, members, None)?;
+        } else {
+            self.give_free_in_order((price, Quantity(shown)), &windows, pool, members)?;
+        }
         let shares = self.bearers(members);
-        let begin = Quantity(ladders.before(&paid).max(0));
-        let slices = price.ladder.charge_from(begin, Quantity(used - shown)).ok_or_else(overflow)?;
         let cost = of_year.cost.checked_sub(ladders.before(&year.balance(BalanceKind::PoolCost)));
         let cost = Money(cost.ok_or_else(overflow)?);
-        // What the year comes to otherwise than the slices say.
-        let rest = slices.iter().try_fold(cost, |rest, slice| rest.checked_sub(slice.amount)).ok_or_else(overflow)?;
-        for slice in slices {
-            self.divide((price, &price.ladder), &slice, pool, &shares.0, &shares.1, None);
+
+        // The rest is the year's cost that the slices do not explain.
+        let (mut begin, mut rest) = (Quantity(ladders.before(&paid).max(0)), cost);
+        let whole = begin.checked_add(Quantity(used - shown)).ok_or_else(overflow)?;
+        for (at, part) in parts.iter().enumerate() {
+            let (window, weights) = (windows.get(at), self.amounts(members, windows.get(at)));
+            let units = Quantity(sum(&weights).ok_or_else(overflow)?);
+            let (bearers, weights) =
+                if window.is_some() { (members, &weights[..]) } else { (&shares.0, &shares.1[..]) };
+            for slice in part.ladder.charge_from(begin, units, whole).ok_or_else(overflow)? {
+                rest = rest.checked_sub(slice.amount).ok_or_else(overflow)?;
+                self.divide((price, part.ladder), &slice, pool, bearers, weights, window);
+            }
+            begin = begin.checked_add(units).ok_or_else(overflow)?;
         }
         self.order_by_days(price, first, members);
         self.share(price, PricePart::YearToDate, rest.0.max(0), pool, &shares);
@@ -148,6 +167,10 @@ impl<'a> UsageStage<'a> {
         self.carry(&year.balance(BalanceKind::PoolUnits), used - free_units, &shares);
         self.carry(&year.balance(BalanceKind::PoolFree), free_units, &shares);
         self.carry(&year.balance(BalanceKind::PoolCost), cost.0, &shares);
+        let begun = price.changes.iter().filter(|(from, _)| *from < self.measure.cycle.until);
+        for (part, (from, _)) in Vec::from_iter(parts.iter().rev().zip(begun.rev())) {
+            self.carry(&changed_units(&paid, *from), part.units, &shares);
+        }
         Ok(())
     }
 

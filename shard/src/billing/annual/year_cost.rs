@@ -4,7 +4,16 @@
 use crate::base::money::Money;
 use crate::pricing::catalogue::Price;
 use crate::pricing::document_price::Model;
+use crate::pricing::rate::Ladder;
 use crate::pricing::rounding::RoundingRule;
+
+/// Units that were used under one ladder of a price.
+#[derive(Clone, Copy)]
+pub(super) struct PricedUnits<'a> {
+    pub price: &'a Price,
+    pub ladder: &'a Ladder,
+    pub units: i128,
+}
 
 /// A year's units on its ladder. Amounts and units have 12 decimals.
 pub(super) struct YearCost {
@@ -17,26 +26,26 @@ pub(super) struct YearCost {
 }
 
 impl YearCost {
-    /// `months`: prices with the units that were used under them, oldest first. `None` on overflow.
-    pub fn of(months: &[(&Price, i128)]) -> Option<YearCost> {
+    /// The `parts` of the year are in order of time. `None` on overflow.
+    pub fn of(parts: &[PricedUnits<'_>]) -> Option<YearCost> {
         // Free units go to the earliest months.
         let (mut free, mut paid) = (0i128, Vec::new());
-        for stretch in months.chunk_by(|one, next| is_alike(one.0, next.0)) {
-            let (price, used) = (stretch[0].0, total(stretch.iter().map(|(_, used)| *used))?);
+        for stretch in parts.chunk_by(is_alike) {
+            let (price, used) = (stretch[0].price, total(stretch.iter().map(|part| part.units))?);
             if used > 0 {
                 let own = used.min((price.free_units.0 - free).max(0));
                 free += own;
-                paid.push((price, used - own));
+                paid.push(PricedUnits { units: used - own, ..stretch[0] });
             }
         }
 
         // Each stretch pays for its part of the ladder; under `volume` at the tier that the whole year reaches.
-        let whole = total(paid.iter().map(|(_, units)| *units))?;
+        let whole = total(paid.iter().map(|part| part.units))?;
         let (mut height, mut by_maximum) = (0, Vec::<(Option<Money>, i128)>::new());
-        for (price, units) in paid {
-            let up_to = |height| match price.ladder.model {
-                Model::Volume => price.ladder.cost_at(height, whole),
-                _ => price.ladder.cost(height),
+        for PricedUnits { price, ladder, units } in paid {
+            let up_to = |height| match ladder.model {
+                Model::Volume => ladder.cost_at(height, whole),
+                _ => ladder.cost(height),
             };
             let cost = up_to(height + units)?.checked_sub(up_to(height)?)?;
             height += units;
@@ -65,8 +74,8 @@ impl YearCost {
     }
 }
 
-fn is_alike(one: &Price, other: &Price) -> bool {
-    (&one.ladder, one.free_units, one.maximum) == (&other.ladder, other.free_units, other.maximum)
+fn is_alike(one: &PricedUnits<'_>, other: &PricedUnits<'_>) -> bool {
+    (one.ladder, one.price.free_units, one.price.maximum) == (other.ladder, other.price.free_units, other.price.maximum)
 }
 
 fn total(mut values: impl Iterator<Item = i128>) -> Option<i128> {

@@ -4,14 +4,14 @@
 
 use std::collections::BTreeMap;
 
+use super::year_cost::PricedUnits;
 use super::year_terms::YearTerms;
 use crate::base::id::{AccountId, PriceId};
 use crate::base::money::{Money, checked_sum};
-use crate::base::time::CycleId;
+use crate::base::time::{CycleId, Timestamp};
 use crate::billing::input::FoldInput;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::year::{PoolYear, billed_balance, ends_year, year_of};
-use crate::pricing::catalogue::Price;
 
 /// The contract year of a fold: by the contract in force; without one years count from the hierarchy's first cycle.
 pub(in crate::billing) fn year_of_fold(input: &FoldInput<'_>) -> PoolYear {
@@ -64,22 +64,37 @@ impl<'a> YearLadders<'a> {
         charged.filter(|(_, charged)| *charged > 0).collect()
     }
 
-    /// The prices of the year's months so far, oldest first, each with the units that it brought to the `counted`
-    /// balances. The cycle itself has `used` units at its `own` price. `None` on overflow.
-    pub fn months(&self, own: &'a Price, counted: &[BalanceKey], used: i128) -> Option<Vec<(&'a Price, i128)>> {
-        let mut months = Vec::new();
+    /// The parts of a pool's year so far, oldest first. `counted` are its balances of paid and of free units, and `own`
+    /// is the cycle's own parts, of which there is at least one. `None` on overflow.
+    pub(super) fn parts(&self, counted: &[BalanceKey; 2], own: &[PricedUnits<'a>]) -> Option<Vec<PricedUnits<'a>>> {
+        let mut parts = Vec::new();
         for terms in self.year_terms.iter().filter(|terms| terms.first < self.cycle) {
-            let brought = counted.iter().filter_map(|key| terms.brought.get(key).copied());
-            let brought = checked_sum(brought)?.0;
-            let price = terms.catalogue.prices().iter().find(|price| price.id == own.id);
-            months.extend(price.map(|price| (terms.first, price, brought)));
+            let Some(price) = terms.catalogue.prices().iter().find(|price| price.id == own[0].price.id) else {
+                continue;
+            };
+            let brought = |key: &BalanceKey| terms.brought.get(key).copied().unwrap_or_default();
+            let changed = price.changes.iter().map(|(from, ladder)| PricedUnits {
+                price,
+                ladder,
+                units: brought(&changed_units(&counted[0], *from)).0,
+            });
+            let whole = checked_sum(counted.iter().map(brought))?.0;
+            let units = changed.clone().try_fold(whole, |rest, part| rest.checked_sub(part.units))?;
+            parts.push(PricedUnits { price, ladder: &price.ladder, units });
+            parts.extend(changed.filter(|part| part.units != 0));
         }
 
         // A fold without history may only be told how far the year has come; that counts at its own price.
-        let whole = counted.iter().try_fold(used, |sum, key| sum.checked_add(self.before(key)))?;
-        let rest = months.iter().try_fold(whole, |rest, (.., brought)| rest.checked_sub(*brought))?;
-        months.push((self.cycle, own, rest));
-        months.sort_by_key(|(first, ..)| *first);
-        Some(months.into_iter().map(|(_, price, units)| (price, units)).collect())
+        let whole = counted.iter().try_fold(own[0].units, |sum, key| sum.checked_add(self.before(key)))?;
+        let units = parts.iter().try_fold(whole, |rest, part| rest.checked_sub(part.units))?;
+        parts.push(PricedUnits { units, ..own[0] });
+        parts.extend(&own[1..]);
+        Some(parts)
     }
+}
+
+/// The balance of a pool's units, free ones included, that were used under the price change of a day. `units` is the
+/// pool's balance of paid units.
+pub(super) fn changed_units(units: &BalanceKey, change: Timestamp) -> BalanceKey {
+    BalanceKey { of: format!("{}@{}", units.of, change.date()).into(), ..units.clone() }
 }

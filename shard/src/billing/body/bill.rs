@@ -143,6 +143,17 @@ pub struct Difference {
     pub credit_rules: Option<u32>,
     /// The earlier credit notes were for the charges that this bill lowers, so they fall by as much.
     pub absorbs_credits: bool,
+    /// Sorted by counter.
+    pub removed_usage: Vec<RemovedUsage>,
+}
+
+/// The quantity that corrections have taken from one counter since the first bill of its cycle's usage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RemovedUsage {
+    /// A hash of its series and bucket.
+    pub counter: u64,
+    /// At the meter's scale.
+    pub quantity: i128,
 }
 
 /// The bill that a refund pays back of.

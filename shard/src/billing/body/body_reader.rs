@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::bill::{
     BalanceChange, BillBody, CatalogueVersion, ContractVersion, CounterValue, Difference, Item, Line, PoolSlice,
-    PricePart, RefundedBill, SharedPool, Source, Tier, UnpricedReason, UnpricedUsage,
+    PricePart, RefundedBill, RemovedUsage, SharedPool, Source, Tier, UnpricedReason, UnpricedUsage,
 };
 use super::wire::{self, ATTRIBUTE_KEY, narrow, stage_of};
 use crate::base::formats;
@@ -86,6 +86,11 @@ impl Reader<'_> {
                 interim: own.interim,
                 credit_rules: own.credit_rules,
                 absorbs_credits: own.absorbs_credits,
+                removed_usage: Vec::from_iter(
+                    own.removed_usage
+                        .iter()
+                        .map(|removed| RemovedUsage { counter: removed.counter, quantity: narrow(&removed.quantity) }),
+                ),
                 earlier: own.earlier.iter().map(|bytes| hash(bytes)).collect::<Result<_, _>>()?,
             }),
             None => None,

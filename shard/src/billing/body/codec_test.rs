@@ -3,7 +3,7 @@
 use super::*;
 use crate::base::money::{Money, Rate};
 use crate::base::time::CycleId;
-use crate::billing::body::bill::{CounterValue, Source};
+use crate::billing::body::bill::{CounterValue, RemovedUsage, Source};
 use crate::billing::body::wire::{Figures, narrow, stage_number, stage_of, wide};
 use crate::usage::series::SeriesKey;
 
@@ -108,8 +108,13 @@ fn the_encoder_writes_every_field_as_the_messages_do() {
     body.balances.push(BalanceChange { key: of("credit/promo"), before: Money::ZERO, change: large });
     let (reason, reference) = ("why".into(), "r".into());
     body.refund = Some(RefundedBill { number: 1, body: [1; 32], asked: large, left: large, reason, reference });
-    body.difference =
-        Some(Difference { interim: true, earlier: vec![[2; 32]], credit_rules: Some(3), absorbs_credits: true });
+    body.difference = Some(Difference {
+        interim: true,
+        earlier: vec![[2; 32]],
+        credit_rules: Some(3),
+        absorbs_credits: true,
+        removed_usage: vec![RemovedUsage { counter: 7, quantity: 40 }],
+    });
     let basis = serde_json::from_str(
         r#"{"residence":{"country":"ZW","has_tax_id":true},"location":{"city":"Harare"},"overrides":["d"]}"#,
     )

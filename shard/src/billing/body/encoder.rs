@@ -85,6 +85,10 @@ impl Encoder {
                     earlier,
                     credit_rules: difference.credit_rules,
                     absorbs_credits: difference.absorbs_credits,
+                    removed_usage: Vec::from_iter(difference.removed_usage.iter().map(|removed| wire::RemovedUsage {
+                        counter: removed.counter,
+                        quantity: wide(removed.quantity),
+                    })),
                 },
                 bytes,
             );

@@ -196,6 +196,16 @@ pub struct Difference {
     pub credit_rules: Option<u32>,
     #[prost(bool, tag = "4")]
     pub absorbs_credits: bool,
+    #[prost(message, repeated, tag = "5")]
+    pub removed_usage: Vec<RemovedUsage>,
+}
+
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct RemovedUsage {
+    #[prost(fixed64, tag = "1")]
+    pub counter: u64,
+    #[prost(message, required, tag = "2")]
+    pub quantity: Wide,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]

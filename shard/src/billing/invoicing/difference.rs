@@ -206,7 +206,7 @@ pub(crate) fn further_with_hashes(
     (earlier, hash_of): (&[BillBody], HashOf<'_>),
 ) -> Result<Vec<BillBody>, FoldError> {
     let mut bills = differences(input, bodies, (earlier, hash_of))?;
-    limit_bills(input, &mut bills, (earlier, &[]), input.rules)?;
+    limit_bills(input, (&mut bills, &[]), (earlier, &[]), input.rules)?;
     with_liabilities(input, bills, &[])
 }
 

@@ -84,7 +84,7 @@ pub enum Cause {
     OneOff(OneOff),
     /// Invoices a top-up and nothing else. From machine version 3 on.
     TopUp,
-    /// As [`Cause::Asked`], with the answer that a held correction waits for. From machine version 4 on.
+    /// As [`Cause::Asked`], with the answer that a held bill waits for. From machine version 4 on.
     Decided(CreditedUsage),
 }
 

@@ -2,6 +2,7 @@
 //! that are due, and apply its credit notes.
 
 use super::choose::purchases;
+use super::credited_usage::{list_removed_usage, without_new_corrections};
 use super::cycle::post;
 use super::difference::{after, differences, further, hash_of, is_issued};
 use super::kind::{Kind, Void};
@@ -67,14 +68,20 @@ impl RatingRun<'_> {
                     whole = fold(&FoldInput { keeps_draws: true, ..input.clone() })?;
                 }
                 let unpriced = whole.iter().map(|body| body.unpriced.len() as u32).sum();
-                (differences(&input, whole, (earlier, &hash_of))?, unpriced)
+                let mut bills = differences(&input, whole, (earlier, &hash_of))?;
+                list_removed_usage(&input, &mut bills);
+                (bills, unpriced)
             }
+        };
+        let uncorrected = match self.absorbs_credits.then(|| without_new_corrections(&input, earlier)).flatten() {
+            Some(input) => differences(&input, fold(&input)?, (earlier, &hash_of))?,
+            None => Vec::new(),
         };
         input.drawn = of_valid_documents;
         for difference in bills.iter_mut().filter(|_| self.absorbs_credits).flat_map(|bill| &mut bill.difference) {
             difference.absorbs_credits = true;
         }
-        let notes = limit_bills(&input, &mut bills, (earlier, voided), credit_rules)?;
+        let notes = limit_bills(&input, (&mut bills, &uncorrected), (earlier, voided), credit_rules)?;
         let mut documents = with_liabilities(&input, bills, voided)?;
         let credited_payer = self.void.filter(|_| !notes.is_empty()).map(|(void, _)| &void.payer);
         documents.retain(|body| is_issued(body) || Some(&body.payer) == credited_payer);

@@ -47,7 +47,7 @@ impl ReissuedNote<'_> {
 /// cycle, and `voided` those that it replaces.
 pub(in crate::billing) fn limit_bill<'v>(
     input: &FoldInput<'_>,
-    bill: &mut BillBody,
+    (bill, uncorrected): (&mut BillBody, Option<&BillBody>),
     earlier: &[&BillBody],
     voided: &[&'v BillBody],
 ) -> Option<Vec<ReissuedNote<'v>>> {
@@ -65,7 +65,14 @@ pub(in crate::billing) fn limit_bill<'v>(
     let mut credits = Credits::of(&old_bills, &all_notes)?;
     old_bills.first().into_iter().for_each(|old| convert(&mut credits, old, bill));
     if bill.difference.as_ref().is_some_and(|difference| difference.absorbs_credits) {
-        credits.absorb(&after.creditable.minus(&before.creditable), |_| true, unit);
+        let mut changes = after.creditable.minus(&before.creditable);
+        if let Some(uncorrected) = uncorrected {
+            let uncorrected = OpenItems::of(&[&bills[..], &[uncorrected]].concat(), &elsewhere, Some(&before))?;
+            for (charge, removed) in after.creditable.minus(&uncorrected.creditable).nets() {
+                changes.add_net(charge, (removed - changes.net_of(charge)).min(0));
+            }
+        }
+        credits.absorb(&changes, |_| true, unit);
     }
     inherit(&mut credits, input, (&new_bills, &after))?;
     let rule = input.catalogue.rounding;

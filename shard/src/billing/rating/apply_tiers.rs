@@ -116,7 +116,12 @@ impl<'a> UsageStage<'a> {
         window: Option<&Window>,
     ) -> Result<(), FoldError> {
         let overflow = || FoldError::Overflow { what: format!("the amount under price {}", price.id) };
-        let changed = (!price.changes.is_empty()).then(|| price.ladders(&self.measure.cycle));
+        let mut changed = (!price.changes.is_empty()).then(|| price.ladders(&self.measure.cycle));
+        // A price changes at midnight, so the pool of a day or an hour has one ladder.
+        if let Some((ladders, window)) = changed.as_mut().zip(window) {
+            ladders.truncate(ladders.partition_point(|(hour, _)| *hour <= window.start));
+            ladders.drain(..ladders.len() - 1);
+        }
         if let Some(ladders) = changed.as_ref().filter(|ladders| ladders.len() > 1) {
             return self.apply_tiers_by_part(price, ladders, pool, members);
         }
@@ -382,15 +387,17 @@ impl<'a> UsageStage<'a> {
         subscriber.copied().unwrap_or_else(|| self.used[members[0]].home)
     }
 
-    /// Adds up the charges of one source and item, and the slices of one tier, that several periods made.
+    /// Adds up the charges of one source, rate and item, and the slices of one tier and rate, that several periods made.
     pub(super) fn merge(&mut self, first: usize, pool: Option<u32>, price: &PriceId) -> Result<(), FoldError> {
         let overflow = || FoldError::Overflow { what: format!("the amount under price {price}") };
-        self.charges[first..].sort_by(|one, other| (one.item, &one.source).cmp(&(other.item, &other.source)));
+        self.charges[first..]
+            .sort_by(|one, other| (one.item, &one.source, one.rate).cmp(&(other.item, &other.source, other.rate)));
         let mut end = first;
         for at in first..self.charges.len() {
             let (merged, rest) = self.charges.split_at_mut(at);
             let (charge, last) = (&rest[0], merged[first..end].last_mut());
-            match last.filter(|last| last.item == charge.item && last.source == charge.source) {
+            match last.filter(|last| (last.item, &last.source, last.rate) == (charge.item, &charge.source, charge.rate))
+            {
                 Some(sum) => {
                     sum.amount = sum.amount.checked_add(charge.amount).ok_or_else(overflow)?;
                     let (own, other) = (sum.quantity, charge.quantity.unwrap_or_default());
@@ -408,11 +415,11 @@ impl<'a> UsageStage<'a> {
 
         let Some(pool) = pool else { return Ok(()) };
         let slices = std::mem::take(&mut self.pools[pool as usize].slices);
-        let mut tiers: BTreeMap<Tier, PoolSlice> = BTreeMap::new();
+        let mut tiers: BTreeMap<(Tier, Rate), PoolSlice> = BTreeMap::new();
         for slice in slices {
-            match tiers.get_mut(&slice.tier) {
+            match tiers.get_mut(&(slice.tier, slice.rate)) {
                 None => {
-                    tiers.insert(slice.tier, slice);
+                    tiers.insert((slice.tier, slice.rate), slice);
                 }
                 Some(sum) => {
                     sum.quantity = sum.quantity.checked_add(slice.quantity).ok_or_else(overflow)?;

@@ -8,7 +8,7 @@ mod convert;
 mod day_order;
 pub(super) mod days;
 pub mod measure;
-mod part;
+pub(super) mod part;
 pub(super) mod precision;
 mod progress;
 pub(super) mod rating_input;

@@ -10,7 +10,33 @@ use crate::billing::input::FoldError;
 use crate::pricing::catalogue::Price;
 use crate::pricing::rate::Ladder;
 
+/// The hours in which each of a cycle's ladders holds.
+pub(in crate::billing) fn windows_of(ladders: &[(u32, &Ladder)]) -> Vec<Window> {
+    let ends = ladders.iter().skip(1).map(|(hour, _)| *hour).chain(std::iter::once(u32::MAX));
+    ladders.iter().zip(ends).map(|((begin, _), end)| *begin..end).collect()
+}
+
 impl UsageStage<'_> {
+    /// Gives a price's free units to the earliest windows.
+    pub(in crate::billing) fn give_free_in_order(
+        &mut self,
+        (price, mut free): (&Price, Quantity),
+        windows: &[Window],
+        pool: Option<u32>,
+        members: &Members,
+    ) -> Result<(), FoldError> {
+        let overflow = || FoldError::Overflow { what: format!("the amount under price {}", price.id) };
+        let start = self.charges.len();
+        for window in windows {
+            let before = sum(&self.amounts(members, Some(window))).ok_or_else(overflow)?;
+            let source = Source::FreeUnits { price: price.id.clone() };
+            self.give_free(free, price.attribution, source, pool, members, Some(window))?;
+            let after = sum(&self.amounts(members, Some(window))).ok_or_else(overflow)?;
+            free = Quantity(free.0 - (before - after));
+        }
+        self.merge(start, None, &price.id)
+    }
+
     /// Charges a pool under several ladders, each from an hour of the cycle on.
     pub(super) fn apply_tiers_by_part(
         &mut self,
@@ -20,17 +46,8 @@ impl UsageStage<'_> {
         members: &Members,
     ) -> Result<(), FoldError> {
         let overflow = || FoldError::Overflow { what: format!("the amount under price {}", price.id) };
-        let ends = ladders.iter().skip(1).map(|(hour, _)| *hour).chain(std::iter::once(u32::MAX));
-        let windows: Vec<Window> = ladders.iter().zip(ends).map(|((begin, _), end)| *begin..end).collect();
-        let (start, mut free) = (self.charges.len(), self.free_units(price));
-        for window in &windows {
-            let before = sum(&self.amounts(members, Some(window))).ok_or_else(overflow)?;
-            let source = Source::FreeUnits { price: price.id.clone() };
-            self.give_free(free, price.attribution, source, pool, members, Some(window))?;
-            let after = sum(&self.amounts(members, Some(window))).ok_or_else(overflow)?;
-            free = Quantity(free.0 - (before - after));
-        }
-        self.merge(start, None, &price.id)?;
+        let (start, windows) = (self.charges.len(), windows_of(ladders));
+        self.give_free_in_order((price, self.free_units(price)), &windows, pool, members)?;
         let first = self.charges.len();
         let weights = self.amounts(members, None);
         let mut begin = self.progress.before;

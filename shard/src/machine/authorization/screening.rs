@@ -15,7 +15,6 @@ use crate::base::wide::power_of_ten;
 use crate::books::day::Day;
 use crate::books::payer::PackedPayer;
 use crate::machine::metering::counting::{check_start, is_late};
-use crate::machine::metering::early_attributes::definition_of;
 use crate::machine::metering::record::content_hash;
 use crate::machine::metering::sealing::IdSearch;
 use crate::machine::metering::target::unknown_account;
@@ -26,7 +25,7 @@ use crate::pricing::document::Aggregation;
 use crate::usage::counter::add;
 use crate::usage::id_runs::{IdFindings, IdProbe, run_key, second_of};
 use crate::usage::ids::{IdEntry, id_owner, producer_hash};
-use crate::usage::series::{dimensions_hash, series_hash};
+use crate::usage::series::{definition_of, dimensions_hash, series_hash};
 
 /// The shortest bucket of any meter.
 pub(super) const BUCKET_LENGTH_MIN: i64 = 5 * MINUTE;

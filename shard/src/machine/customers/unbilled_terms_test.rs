@@ -69,7 +69,7 @@ fn a_clause_cannot_divide_usage_from_before_the_upgrade() {
     store.shard.stamp = time("2024-09-15T12:00:00Z");
     store.shard.ok(Command::UpgradeStateMachine { version: 4 });
     store.restart();
-    for (day, expected) in [("2024-09-14", Err(Reason::EffectiveTooEarly)), ("2024-09-20", Ok(Done::Changed))] {
+    for (day, expected) in [("2024-09-14", Err(Reason::EffectiveTooEarly)), ("2024-09-15", Ok(Done::Changed))] {
         let half =
             json!({"id": "c", "mechanism": "percent", "kind": "cross_service", "percent": "50", "effective": day});
         assert_eq!(put(&mut store, "2024-09", "clauses", json!([half])), expected);

@@ -204,8 +204,8 @@ impl FoldSource {
             documents = self.rate(earlier, void, fold).map_err(|error| error.to_string())?;
         }
         match cause {
-            Some(Cause::Asked | Cause::Late)
-                if self.kind == Kind::Correction && self.rules_for_credits().holds_credited_usage =>
+            None | Some(Cause::Asked | Cause::Late | Cause::Day(_) | Cause::Spend(_))
+                if !earlier.is_empty() && self.rules_for_credits().holds_credited_usage =>
             {
                 let absorbing = || FoldSource { absorbs_credits: true, ..self.clone() }.bills(earlier);
                 check_credited_usage(&documents.bodies, earlier, absorbing).map_err(|error| error.to_string())?;

@@ -108,7 +108,7 @@ impl View {
             cycle,
             machine: fixed.map_or(self.machine, |fixed| fixed.machine),
             credit_rules: run.and_then(|run| run.credit_rules),
-            absorbs_credits: run.is_some_and(|run| run.cause == Cause::Decided(CreditedUsage::Same) && !run.interim),
+            absorbs_credits: run.is_some_and(|run| run.cause == Cause::Decided(CreditedUsage::Same)),
             version,
             catalogue,
             contract: compiled.map(|contract| FoldContract { version: number, hash, contract }),

@@ -4,11 +4,13 @@ use super::seller_limits::Catalogues;
 use crate::base::refusal::Refusal;
 use crate::base::rules::{Feature, supports};
 use crate::base::time::{Period, Timestamp};
+use crate::billing::invoicing::kind::Kind;
+use crate::machine::record::customer::Customer;
 use crate::machine::state::{MeterRow, SlotData};
 use crate::pricing::document::Bucket;
 use crate::usage::counter::{BUCKET_CELLS_MAX, LATE_CELLS_MAX, Lane, SideCell, SideKey, lane_of};
 use crate::usage::day_log::{self, is_dated};
-use crate::usage::observation::{Join, Observation, ObservationKey, correction_key};
+use crate::usage::observation::{CorrectionTally, Join, ObservationKey, correction_key};
 
 /// The bucket of a customer's local time. Before machine version 4, a month has no days.
 pub(super) fn bucket_at(kind: Bucket, (cycle, local): (&Period, Timestamp), machine: u32) -> Option<u16> {
@@ -90,22 +92,31 @@ impl CounterAddress {
         (total.unwrap_or_default(), undated.sum())
     }
 
-    fn uncharged_key(&self, number: u32) -> ObservationKey {
+    fn tally_key(&self, number: u32) -> ObservationKey {
         ObservationKey { number, cycle: self.cycle, at: correction_key(self.bucket) }
     }
 
-    /// Whether [`CounterAddress::count_uncharged`] has room.
-    pub fn check_room_for_uncharged(&self, data: &SlotData, number: Option<u32>, records: u8) -> Result<(), Refusal> {
-        let table = if self.late { &data.counters.late_observations } else { &data.counters.observations };
-        if records == 0 { Ok(()) } else { table.check_room(&self.uncharged_key(number.unwrap_or(u32::MAX)), Join::Add) }
+    /// The tally of a correction that adds a `difference` to this counter of a customer.
+    pub fn tally(&self, (customer, meter): (&Customer, &MeterRow), uncharged: u8, difference: i128) -> CorrectionTally {
+        let has_interim_bills = || {
+            let cycles = customer.cycles();
+            let mut runs = cycles.off_cycle.iter().map(|bills| &bills.run).chain(&cycles.run);
+            runs.any(|run| run.cycle.ordinal() == self.cycle && run.cause.kind(run.interim) == Kind::Interim)
+        };
+        let is_billed = meter.aggregation.rules().is_additive && (self.late || has_interim_bills());
+        CorrectionTally { uncharged, removed: if is_billed { difference.saturating_neg() } else { 0 } }
     }
 
-    /// Notes that some of its records are corrections or have been retracted.
-    pub fn count_uncharged(&self, data: &mut SlotData, number: u32, records: u8) {
+    /// Whether [`CounterAddress::add_tally`] has room.
+    pub fn check_room_for_tally(&self, data: &SlotData, number: Option<u32>) -> Result<(), Refusal> {
+        let table = if self.late { &data.counters.late_observations } else { &data.counters.observations };
+        table.check_room(&self.tally_key(number.unwrap_or(u32::MAX)), Join::Add)
+    }
+
+    pub fn add_tally(&self, data: &mut SlotData, number: u32, tally: CorrectionTally) {
         let table = if self.late { &mut data.counters.late_observations } else { &mut data.counters.observations };
-        if records > 0 {
-            let entry = Observation { value: -i128::from(records), ..Observation::default() };
-            table.put(self.uncharged_key(number), entry, Join::Add);
+        if tally != CorrectionTally::default() {
+            table.put(self.tally_key(number), tally.into(), Join::Add);
         }
     }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::corrections::corrected_peak;
 use super::counter_address::{CounterAddress, CounterChange, bucket_at};
-use super::early_attributes::{definition_of, dimensions_in_cycle};
+use super::early_attributes::dimensions_in_cycle;
 use super::record::{Record, check_kind, note};
 use super::seller_limits::Catalogues;
 use super::target::Target;
@@ -27,7 +27,7 @@ use crate::pricing::spread::{Part, by_days, parts_by_bucket};
 use crate::usage::counter::{CYCLES_AHEAD_MAX, SideCell, add, raise};
 use crate::usage::observation::{Join, OBSERVATIONS_MAX, ObservationKey};
 use crate::usage::record::check_times;
-use crate::usage::series::{Dimensions, dimensions_hash};
+use crate::usage::series::{Dimensions, definition_of, dimensions_hash};
 
 /// What became of a counted record.
 #[derive(Clone, Copy, Debug)]
@@ -148,8 +148,10 @@ pub(super) fn count(
         }
     }
 
-    let uncharged = correction.map_or(0, |correction| correction.uncharged);
-    address.check_room_for_uncharged(data, target.number, uncharged)?;
+    let tally = correction.map(|correction| address.tally((&data.roots[root], meter), correction.uncharged, quantity));
+    if tally.is_some() {
+        address.check_room_for_tally(data, target.number)?;
+    }
 
     // A level of an account that has gone since goes after it.
     let is_moved = noted.is_some() && meter.is_carried() && data.series.members[target.member as usize].checked;
@@ -162,7 +164,9 @@ pub(super) fn count(
     let number = target.number_in(live, record.definition);
     let data = &mut live.data;
     address.count(data, number, change);
-    address.count_uncharged(data, number, uncharged);
+    if let Some(tally) = tally {
+        address.add_tally(data, number, tally);
+    }
     if let Some(additions) = additions {
         additions.push(Addition { series: number, cycle: ordinal, late, quantity });
     }
@@ -321,7 +325,7 @@ fn count_spread(
     let meter = live.data.meters[usize::from(record.target.meter)].clone();
     let counted = counted_of(meter.of_amount, meter.id.as_str(), record.quantity, record.amount)?;
     check_kind(&meter, counted, record.may_subtract())?;
-    let uncharged = record.correction(&meter, window.machine)?.map_or(0, |correction| correction.uncharged);
+    let uncharged = record.correction(&meter, window.machine)?.map(|correction| correction.uncharged);
 
     // Which counters, in whose hierarchy: a record may last while its account moves.
     let time = Period { from: record.start, until: end };
@@ -387,7 +391,9 @@ fn count_spread(
         late += usize::from(old.is_none() && address.late);
         buckets += usize::from(old.is_none() && !address.late);
         address.check_room(&live.data, if address.late { late } else { buckets }, (share.target.meter, catalogues))?;
-        address.check_room_for_uncharged(&live.data, share.target.number, uncharged)?;
+        if uncharged.is_some() {
+            address.check_room_for_tally(&live.data, share.target.number)?;
+        }
         share.target.check_room(live, catalogues)?;
     }
 
@@ -399,7 +405,11 @@ fn count_spread(
             series = number;
         }
         address.count(&mut live.data, number, CounterChange::Total(sum, share.is_record));
-        address.count_uncharged(&mut live.data, number, if share.is_record { uncharged } else { 0 });
+        if let Some(uncharged) = uncharged {
+            let customer = &live.data.roots[share.target.root(&live.data)];
+            let tally = address.tally((customer, &meter), if share.is_record { uncharged } else { 0 }, share.quantity);
+            address.add_tally(&mut live.data, number, tally);
+        }
         let CounterAddress { cycle, late, .. } = *address;
         match (additions.as_mut(), share.is_record) {
             (Some(additions), true) => {

@@ -1,7 +1,6 @@
 //! Counts records in a throwaway copy of their slots, to find those that a push would reject.
 
 use super::counting::count;
-use super::early_attributes::definition_of;
 use super::record::{Record, RecordName};
 use super::seller_limits::Catalogues;
 use super::target::{Target, unknown_account};
@@ -14,6 +13,7 @@ use crate::machine::state::{Blobs, State};
 use crate::usage::ids::RecordState;
 use crate::usage::record::UsageRecord;
 use crate::usage::segment::Definition;
+use crate::usage::series::definition_of;
 
 impl View {
     /// The rejected records by position. Each record comes with its customer's slot and its meter's scale.

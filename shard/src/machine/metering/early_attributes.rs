@@ -4,8 +4,7 @@
 use super::record::Record;
 use super::target::Target;
 use crate::machine::state::SlotData;
-use crate::usage::segment::Definition;
-use crate::usage::series::{Dimensions, dimensions_hash, series_hash};
+use crate::usage::series::{Dimensions, definition_of, dimensions_hash, series_hash};
 
 /// The dimensions under which a record counts in its cycle, or `None` if those are the ones that it was sent with.
 #[inline]
@@ -19,13 +18,6 @@ pub(super) fn series_hash_in_cycle(data: &SlotData, record: &Record<'_>, owner: 
     let Some(dimensions) = dimensions_in_cycle(data, record, owner) else { return owner.series_hash(data) };
     let account = &data.series.members[owner.member as usize].account;
     series_hash(account.as_str(), dimensions_hash(&definition_of(&dimensions)))
-}
-
-/// Dimensions in the form that the series table looks up. It ignores the account and the scale.
-pub(in crate::machine) fn definition_of(dimensions: &Dimensions) -> Definition<'_> {
-    let Dimensions { service, usage_type, operation, region, attributes } = dimensions;
-    let attributes = attributes.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
-    Definition { scale: 0, account: "", service, usage_type, operation, region, attributes }
 }
 
 fn reduced(data: &SlotData, record: &Record<'_>, owner: &Target) -> Option<Dimensions> {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use super::counting::check_since;
-use super::early_attributes::definition_of;
 use super::seller_limits::Catalogues;
 use super::target::Target;
 use crate::base::refusal::{Reason, Refusal};
@@ -17,7 +16,7 @@ use crate::usage::counter::{BUCKET_CELLS_MAX, SideCell, SideKey, add};
 use crate::usage::day_log::{self, DAYS, is_log_of};
 use crate::usage::observation::{AT_ONCE_MAX, Join, Observation, ObservationKey, correction_key};
 use crate::usage::segment::Definition;
-use crate::usage::series::Dimensions;
+use crate::usage::series::{Dimensions, definition_of};
 
 type Cells = Vec<(Option<u16>, SideCell)>;
 
@@ -125,7 +124,7 @@ fn is_observation_of(meter: &MeterRow, at: i128, own: &Observation) -> bool {
     let is_correction = meter.aggregation != Aggregation::TimeWeighted && at <= correction_key(None);
     let has_log = meter.aggregation == Aggregation::Unique && !own.id.is_empty();
     if is_correction {
-        return own.value < 0 && own.id.is_empty() && own.more.is_empty() && !meter.keeps_records;
+        return own.value <= 0 && own.more.is_empty() && !meter.keeps_records;
     }
     meter.join().is_some()
         && (!has_log || day_log::entries(&own.id).all(|(_, total)| add(0, total.value, meter.ceiling).is_ok()))

@@ -7,6 +7,7 @@ use crate::base::rules::{Feature, supports};
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::base::work::{APPLY_STEPS_MAX, Work};
 use crate::contract::document::ContractDocument;
+use crate::contract::subscription::Subscription;
 use crate::contract::terms::Contract;
 use crate::machine::customers::amendment::{CatalogueOf, needs_upgrade};
 use crate::machine::state::{LiveSlot, SlotData, State, UndatedUsage};
@@ -23,21 +24,35 @@ impl LiveSlot {
         {
             self.thaw();
             self.data.undated_usage = Some(UndatedUsage { until: now, customers: self.data.roots.len() as u32 });
-            (0..self.data.series.rows.len() as u32).for_each(|series| self.data.mark_undated(series, now));
+            (0..self.data.roots.len() as u32).for_each(|customer| self.data.mark_undated(customer, now));
         }
         self.upgrade_customers(machine);
     }
 }
 
 impl SlotData {
-    /// Notes that a series' usage in the running cycle happened by today. That of other cycles can be of any day.
+    /// Notes the last day of a customer's usage in the running cycle. That of other cycles can be of any day.
+    ///
+    /// It is yesterday, so that a change from today leaves the usage alone. A plan that has begun today keeps its usage.
     fn mark_undated(&mut self, number: u32, now: Timestamp) {
-        let customer = &self.roots[self.series.meta_of(number).root() as u32];
+        let Some(customer) = Some(&self.roots[number]).filter(|customer| customer.series() > 0) else { return };
         let local = customer.calendar().local(now).clamp(Timestamp::FIRST, Timestamp(Timestamp::END.0 - 1));
         let cycle = customer.calendar().cycle_of(local);
-        let (ordinal, day) = (cycle.ordinal(), DAYS + day_number(&customer.calendar().period(cycle), local));
-        let is_counting = (customer.open().ordinal()..=customer.open().ordinal() + CYCLES_AHEAD_MAX).contains(&ordinal);
-        if !is_counting || self.meter_of(number).bucket_in(ordinal) != Bucket::Month {
+        let contract = customer.row().contract_at(cycle).and_then(|version| version.compile().ok());
+        let starts_today = |plan: &Subscription| plan.span.from.0.div_euclid(DAY) == local.0.div_euclid(DAY);
+        let has_new_plan = contract.is_some_and(|contract| contract.plans().any(|(plan, _)| starts_today(plan)));
+        let last = if has_new_plan { local } else { Timestamp(local.0 - DAY) };
+        let day = DAYS + day_number(&customer.calendar().period(cycle), last);
+
+        let counting = customer.open().ordinal()..=customer.open().ordinal() + CYCLES_AHEAD_MAX;
+        let members = self.series.members_from(customer.newest()).filter(|_| counting.contains(&cycle.ordinal()));
+        for series in Vec::from_iter(members.flat_map(|member| self.series.series_of(member))) {
+            self.mark_series(series, cycle.ordinal(), day);
+        }
+    }
+
+    fn mark_series(&mut self, number: u32, ordinal: u32, day: u16) {
+        if self.meter_of(number).bucket_in(ordinal) != Bucket::Month {
             return;
         }
         let counters = &mut self.counters;
@@ -66,7 +81,7 @@ impl SlotData {
         let (period, members) = (root.calendar().period(cycle), self.series.members_from(root.newest()));
         let is_divided = |series: &u32| {
             let times = self.usage_times(*series, (cycle.ordinal(), &period));
-            times.iter().any(|(time, _)| time.from < day && day.0 + DAY < time.until.0)
+            times.iter().any(|(time, _)| time.length() > DAY && time.from < day && day < time.until)
         };
         let Some(series) = members.flat_map(|member| self.series.series_of(member)).find(is_divided) else {
             return Ok(());

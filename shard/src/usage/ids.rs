@@ -7,7 +7,7 @@ use std::sync::Arc;
 use hashbrown::HashTable;
 
 use super::chunks::Chunks;
-use super::day_log::{pack_quantity, unpack_quantity};
+use super::day_log::POWERS;
 use crate::base::time::{HOUR, Timestamp};
 
 /// What one remembered id costs: 36 bytes of entry, and 13 in the look-up at half to seven eighths of its load.
@@ -80,6 +80,30 @@ impl RecordState {
         let named = || STATE_WORDS.iter().find(|(_, known)| *known == word).map(|(state, _)| *state);
         unpack_quantity(word).map(RecordState::Counted).or_else(named).unwrap_or(RecordState::Unknown)
     }
+}
+
+const EXPONENT_BITS: u32 = 3;
+const WIDE: u64 = (1 << EXPONENT_BITS) - 1;
+
+/// A quantity in one word, as `mantissa << 3 | n` for the mantissa times 1000^n.
+/// `None` if it is negative, or has more than 18 significant digits.
+#[inline]
+fn pack_quantity(value: i128) -> Option<u64> {
+    let (mut wide, mut exponent) = (u128::try_from(value).ok()?, 0);
+    while wide > u128::from(u64::MAX) && exponent < WIDE - 1 && wide.is_multiple_of(1_000) {
+        (wide, exponent) = (wide / 1_000, exponent + 1);
+    }
+    let mut mantissa = u64::try_from(wide).ok()?;
+    while mantissa != 0 && exponent < WIDE - 1 && mantissa.is_multiple_of(1_000) {
+        (mantissa, exponent) = (mantissa / 1_000, exponent + 1);
+    }
+    (mantissa.leading_zeros() >= EXPONENT_BITS).then_some(mantissa << EXPONENT_BITS | exponent)
+}
+
+/// The inverse of [`pack_quantity`]. `None` for a word that it never returns.
+#[inline]
+fn unpack_quantity(word: u64) -> Option<i128> {
+    Some(i128::from(word >> EXPONENT_BITS) * i128::from(*POWERS.get((word & WIDE) as usize)?))
 }
 
 /// The ids of one slot.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::chunks::{CHUNK, Chunks, push_within};
-use super::day_log::{self, DAY_BITS, EncodedEntry, SideCell};
+use super::day_log::{self, DAY_BITS, SideCell};
 
 /// Bits of a cell's number of records.
 const RECORD_BITS: u32 = u32::BITS - DAY_BITS;
@@ -94,37 +94,25 @@ impl CounterCell {
 struct LoggedDays {
     /// The cell's value when it was last logged. Halves avoid the padding of an `i128`.
     value: [u64; 2],
-    /// Its records at that time, followed by the highest day number in the log.
-    records_and_day: u64,
+    records: u64,
     log: Box<[u8]>,
 }
 
 impl LoggedDays {
-    /// The part of a cell's total that is not logged.
+    /// Adds the part of a cell's total that is not logged to a day of a copy of the log.
     #[inline]
-    fn rest_of(&self, (value, records): (i128, u64)) -> SideCell {
+    fn complete(&self, log: &mut Vec<u8>, day: u16, (value, records): (i128, u64)) {
         let logged = (u128::from(self.value[0]) | u128::from(self.value[1]) << 64) as i128;
-        SideCell { value: value - logged, records: records - (self.records_and_day >> DAY_BITS) }
-    }
-
-    /// Adds usage to a copy of the log.
-    #[inline]
-    fn add_to(&self, log: &mut Vec<u8>, day: u16, usage: SideCell) {
-        if log.is_empty() || u64::from(day) > self.records_and_day & u64::from(DAY_MASK) {
-            let entry = EncodedEntry::new(day, usage);
-            log.reserve_exact(entry.bytes().len());
-            log.extend_from_slice(entry.bytes());
-        } else if usage != SideCell::default() {
-            day_log::update(log, day, |known| known.join(usage, false));
+        let rest = SideCell { value: value - logged, records: records - self.records };
+        if rest != SideCell::default() {
+            day_log::update(log, day, |known| known.join(rest, false));
         }
     }
 
-    /// Takes a log that accounts for the whole total of its cell, and has a day up to `day` more than the old one.
+    /// With a log that accounts for the whole total of its cell.
     #[inline]
-    fn replace(&mut self, log: Vec<u8>, day: u16, (value, records): (i128, u64)) {
-        let last = u64::from(day).max(self.records_and_day & u64::from(DAY_MASK));
-        let value = [value as u64, (value as u128 >> 64) as u64];
-        *self = LoggedDays { value, records_and_day: records << DAY_BITS | last, log: log.into() };
+    fn new(log: Vec<u8>, (value, records): (i128, u64)) -> LoggedDays {
+        LoggedDays { value: [value as u64, (value as u128 >> 64) as u64], records, log: log.into() }
     }
 }
 
@@ -160,6 +148,17 @@ impl Lane {
             seen ^= cell.map_or(0, |cell| cell.meta.0);
         }
         std::hint::black_box(seen);
+    }
+
+    /// The same for the day logs, if the first number's record is for another `day` than its cell has.
+    #[inline]
+    pub fn touch_logs(&self, numbers: &[u64], above: u64, day: u16) {
+        let positions = || numbers.iter().map(|number| number.wrapping_sub(above) as usize);
+        if positions().next().and_then(|first| self.cells.get(first)).is_some_and(|cell| cell.day() != day) {
+            let logs = positions().filter_map(|position| Some(&self.logs.get(position)?.log));
+            let ends = logs.map(|log| log.first().zip(log.last()).map_or(0, |(first, last)| first ^ last));
+            std::hint::black_box(ends.fold(0, |seen, byte| seen ^ byte));
+        }
     }
 
     /// Chunks of cells, empty ones included.
@@ -213,7 +212,7 @@ impl Lane {
         self.cells[number as usize].set_day(day);
         self.count(number, day, highest, true);
         let total = self.read(number);
-        self.logged_mut(number).replace(log, day, total);
+        *self.logged_mut(number) = LoggedDays::new(log, total);
     }
 
     /// Moves the usage of a cell's current day to its log.
@@ -222,8 +221,8 @@ impl Lane {
         if total.1 > 0 {
             let logged = self.logged_mut(number);
             let mut log = Vec::from(std::mem::take(&mut logged.log));
-            logged.add_to(&mut log, day, logged.rest_of(total));
-            logged.replace(log, day, total);
+            logged.complete(&mut log, day, total);
+            *logged = LoggedDays::new(log, total);
         }
     }
 
@@ -252,9 +251,9 @@ impl Lane {
         let logged = self.logs.get(number as usize).unwrap_or(&none);
         if day > 0 || !logged.log.is_empty() {
             // There is room for a usual entry, so that one allocation is enough.
-            log.reserve(logged.log.len() + 8);
+            log.reserve(logged.log.len() + 16);
             log.extend_from_slice(&logged.log);
-            logged.add_to(log, day, logged.rest_of(self.read(number)));
+            logged.complete(log, day, self.read(number));
         }
     }
 
@@ -264,7 +263,7 @@ impl Lane {
         self.date(number, last);
         if count > 0 {
             let total = self.read(number);
-            self.logged_mut(number).replace(log.to_vec(), last, total);
+            *self.logged_mut(number) = LoggedDays::new(log.to_vec(), total);
         }
     }
 

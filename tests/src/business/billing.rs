@@ -68,6 +68,9 @@ impl BillingClerk {
         if self.random.random_bool(0.5) {
             self.void(&enterprise, terms.cycle).await?;
         }
+        if self.random.random_bool(0.5) {
+            self.correct_credited_usage(&newcomer, terms, &records).await?;
+        }
         self.closed.push(terms.clone());
         if self.random.random_bool(0.5) {
             self.amend(&enterprise, terms).await?;
@@ -186,6 +189,28 @@ impl BillingClerk {
             6 => Ok(()),
             count => Err(format!("after one void, {customer} has {count} bills for {cycle}").into()),
         }
+    }
+
+    /// The last bill is credited in full. Some of its calls are then corrected as the same usage, which changes no
+    /// total. Without that decision, the note would cover a part of the cycle's late usage.
+    async fn correct_credited_usage(
+        &mut self,
+        customer: &AccountId,
+        terms: &Terms,
+        records: &[UsageRecord],
+    ) -> turmoil::Result {
+        let bills = insist(async || self.client.list_bills(customer, None, Some(terms.cycle)).await).await?;
+        let bill = bills.iter().max_by_key(|bill| &bill.number).ok_or("there is no bill to credit")?;
+        let (number, amount, reason) = (bill.number.clone(), bill.payable.clone(), "miscount".to_owned());
+        let note = RefundRequest { customer: customer.to_string(), number, amount, reference: reason.clone(), reason };
+        while insist(async || self.client.refund(customer, note.clone()).await).await?.state != "issued" {}
+        *self.expected.entry((customer.clone(), terms.cycle)).or_default() -= thousandths(&bill.payable)?;
+
+        let record = records.iter().find(|record| record.account == *customer).ok_or("there are no calls")?;
+        let (id, corrects) = (format!("{}/less", record.id), Some(record.id.clone()));
+        push(&self.client, &UsageRecord { id, corrects, quantity: "-5".parse()?, ..record.clone() }).await?;
+        while insist(async || self.client.issue_with(customer, terms.cycle, "same").await).await?.state != "issued" {}
+        Ok(())
     }
 
     /// Corrections and the next close may still be running, so the check is repeated.

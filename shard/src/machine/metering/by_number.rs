@@ -86,8 +86,10 @@ impl SegmentCounter<'_> {
             if !wide {
                 segment.quantity.fill(block, &mut quantities[..count]);
             }
-            let ordinal = self.window.ordinal_of(segment.start_of(starts[0]));
-            self.live.data.counters.lanes[lane_of(ordinal)].touch(&series[..count], segment.definitions.len() as u64);
+            let (start, above) = (segment.start_of(starts[0]), segment.definitions.len() as u64);
+            let lane = &self.live.data.counters.lanes[lane_of(self.window.ordinal_of(start))];
+            lane.touch(&series[..count], above);
+            lane.touch_logs(&series[..count], above, self.window.day_of(start));
 
             let mut accepted = 0;
             for index in 0..count {

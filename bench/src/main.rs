@@ -53,6 +53,9 @@ enum Scenario {
         /// 10,000 counters instead of 1,000,000
         #[arg(long)]
         small: bool,
+        /// Records have random times within so many days
+        #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u32).range(1..=30))]
+        days: u32,
         /// Producers send their token without TLS
         #[arg(long)]
         plain: bool,
@@ -372,13 +375,14 @@ async fn start() -> Result<()> {
             shards,
             batch,
             small,
+            days,
             plain,
             books,
             idle,
             seed,
             output,
         } => {
-            let shape = if small { Shape::small() } else { Shape::w() };
+            let shape = Shape { days, ..if small { Shape::small() } else { Shape::w() } };
             let age_max = Duration::from_millis(5);
             let options = ingest::Options {
                 nodes: 1,

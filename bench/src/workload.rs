@@ -15,17 +15,19 @@ pub struct Shape {
     pub meters: u32,
     /// Zipf's exponent over all counters; 0 is uniform.
     pub exponent: f64,
+    /// Records have random times within so many days.
+    pub days: u32,
 }
 
 impl Shape {
     /// W: 1,000,000 counters over 100,000 accounts in 1,000 hierarchies, Zipf 1.0.
     pub fn w() -> Shape {
-        Shape { roots: 1_000, accounts_per_root: 100, meters: 10, exponent: 1.0 }
+        Shape { roots: 1_000, accounts_per_root: 100, meters: 10, exponent: 1.0, days: 30 }
     }
 
     /// The same in small: 10,000 counters, for a quick look and for tests.
     pub fn small() -> Shape {
-        Shape { roots: 50, accounts_per_root: 20, meters: 10, exponent: 1.0 }
+        Shape { roots: 50, accounts_per_root: 20, meters: 10, exponent: 1.0, days: 30 }
     }
 
     pub fn accounts(&self) -> u32 {
@@ -147,7 +149,7 @@ pub fn draws(shape: &Shape, seed: u64, count: usize) -> Vec<Draw> {
         .map(|_| Draw {
             counter: popularity.draw(&mut random),
             quantity: random.random_range(1..100_000),
-            second: random.random_range(0..30 * 86_400),
+            second: random.random_range(0..shape.days * 86_400),
         })
         .collect()
 }

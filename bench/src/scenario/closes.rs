@@ -79,7 +79,7 @@ pub async fn close(customers: u32, counters: u32) -> Result<CloseRun> {
     let many = {
         let node = Process::start(folder.path().join("many"), "127.0.0.1:0", &[])?;
         let client = Client::connect(std::slice::from_ref(&node.address), config()).await?;
-        let shape = Shape { roots: customers, accounts_per_root: 1, meters: 1, exponent: 0.0 };
+        let shape = Shape { roots: customers, accounts_per_root: 1, meters: 1, exponent: 0.0, days: 30 };
         eprintln!("{customers} customers are applied");
         set_up(&client, &shape, cycle).await?;
         fill(&client, &shape, customers, cycle).await?;
@@ -90,7 +90,7 @@ pub async fn close(customers: u32, counters: u32) -> Result<CloseRun> {
     let node = Process::start(folder.path().join("large"), "127.0.0.1:0", &[])?;
     let client = Client::connect(std::slice::from_ref(&node.address), config()).await?;
     let accounts_per_root = counters.div_ceil(METERS);
-    let shape = Shape { roots: 2, accounts_per_root, meters: METERS, exponent: 0.0 };
+    let shape = Shape { roots: 2, accounts_per_root, meters: METERS, exponent: 0.0, days: 30 };
     set_up(&client, &shape, cycle).await?;
     let of_large = accounts_per_root * METERS;
     eprintln!("{of_large} counters of one hierarchy get a record each");
@@ -129,7 +129,7 @@ pub async fn years(customers: u32, months: u32) -> Result<YearsRun> {
     let folder = tempfile::tempdir()?;
     let mut node = Process::start(folder.path().join("first"), "127.0.0.1:0", &[])?;
     let client = Client::connect(std::slice::from_ref(&node.address), config()).await?;
-    let shape = Shape { roots: customers, accounts_per_root: 1, meters: 1, exponent: 0.0 };
+    let shape = Shape { roots: customers, accounts_per_root: 1, meters: 1, exponent: 0.0, days: 30 };
     eprintln!("{customers} customers are applied");
     set_up(&client, &shape, first).await?;
 

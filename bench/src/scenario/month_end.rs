@@ -54,6 +54,9 @@ pub struct Options {
     /// Days on which each series has usage
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=30))]
     pub days: u8,
+    /// Records of each series, at least one for each of those days
+    #[arg(long, default_value_t = 1)]
+    pub records: u8,
 }
 
 /// Account `n` is named `c{n}`. A family is named after its first account.
@@ -80,7 +83,7 @@ pub async fn run(options: &Options) -> Result<()> {
     customers.create(&client).await?;
     eprintln!("{} customers exist after {:.0?}", customers.count(), begun.elapsed());
     let before = cpu_seconds(&nodes);
-    customers.send_usage(&client, (cycle, options.days)).await?;
+    customers.send_usage(&client, (cycle, options.days, options.records.max(options.days))).await?;
     let usage_cpu = cpu_seconds(&nodes) - before;
     let usage_bytes = nodes.iter().filter_map(|node| process::peak_rss_bytes(node.pid())).max();
     eprintln!("their usage is counted after {:.0?}", begun.elapsed());
@@ -151,7 +154,7 @@ impl Customers {
         Ok(())
     }
 
-    async fn send_usage(&self, client: &Client, time: (CycleId, u8)) -> Result<()> {
+    async fn send_usage(&self, client: &Client, time: (CycleId, u8, u8)) -> Result<()> {
         let customer_of = |account: u32| match self.families.partition_point(|family| family.start <= account) {
             0 => account,
             after => self.families[after - 1].start,

@@ -126,12 +126,12 @@ impl Population {
     }
 
     /// Sends usage as a new producer. Each item has the numbers of an account and its customer, and its quantities.
-    /// With several `days`, each quantity is divided over the cycle's first days.
+    /// Each quantity is divided into some `records`. With several `days`, those are spread over the cycle's first days.
     pub async fn send_usage(
         self,
         client: &Client,
         producer: &str,
-        (cycle, days): (CycleId, u8),
+        (cycle, days, records): (CycleId, u8, u8),
         usage: impl Iterator<Item = (u32, u32, Vec<i128>)>,
     ) -> Result<()> {
         let (producer, anybody) = (ProducerId::new(producer)?, AccountId::new("c0")?);
@@ -144,14 +144,14 @@ impl Population {
             for (place, quantity) in quantities.into_iter().enumerate() {
                 let key = SeriesKey { account: account.clone(), dimensions: keys[place].dimensions.clone() };
                 let (series, until) =
-                    (batcher.define(&key, slot, 0), |day| quantity * i128::from(day) / i128::from(days));
-                for day in 0..days {
+                    (batcher.define(&key, slot, 0), |record| quantity * i128::from(record) / i128::from(records));
+                for record in 0..records {
                     let time = if days == 1 {
                         self.time(cycle, place)
                     } else {
-                        Timestamp(cycle.start().0 + i64::from(day) * DAY)
+                        Timestamp(cycle.start().0 + i64::from(record) * i64::from(days) / i64::from(records) * DAY)
                     };
-                    batcher.push(series, until(day + 1) - until(day), time).await?;
+                    batcher.push(series, until(record + 1) - until(record), time).await?;
                     sent += 1;
                 }
             }

@@ -193,7 +193,7 @@ impl CustomerBase {
         for numbers in parts(0..self.customers, ACCOUNTS_A_PRODUCER) {
             let producer = format!("{cycle} {is_late} {}", numbers.start);
             let senders = numbers.filter(|number| !is_late || self.population.is_late(*number, month));
-            self.population.send_usage(&self.client, &producer, (cycle, 1), senders.map(usage)).await?;
+            self.population.send_usage(&self.client, &producer, (cycle, 1, 1), senders.map(usage)).await?;
         }
         Ok(())
     }

@@ -53,7 +53,13 @@ pub async fn run(options: &Options) -> Result<RejoinRun> {
     let shape = |counters: u32| {
         let roots = (counters / 10_000).clamp(1, 1_000);
         let accounts_per_root = 100;
-        Shape { roots, accounts_per_root, meters: (counters / (roots * accounts_per_root)).max(1), exponent: 0.0 }
+        Shape {
+            roots,
+            accounts_per_root,
+            meters: (counters / (roots * accounts_per_root)).max(1),
+            exponent: 0.0,
+            days: 30,
+        }
     };
     let small = shape(options.counters);
     let restart = restart(&small).await.context("the node that comes back")?;

@@ -36,8 +36,13 @@ const BEFORE: Duration = Duration::from_secs(10);
 /// Runs the scenario.
 pub async fn run(options: &Options) -> Result<ReshardRun> {
     let machine_before = process::machine_seconds();
-    let shape =
-        Shape { roots: (options.counters / 1_000).clamp(1, 1_000), accounts_per_root: 100, meters: 10, exponent: 0.0 };
+    let shape = Shape {
+        roots: (options.counters / 1_000).clamp(1, 1_000),
+        accounts_per_root: 100,
+        meters: 10,
+        exponent: 0.0,
+        days: 30,
+    };
 
     // The cluster gets its counters first, so that slot migrations have data to move.
     let folder = tempfile::tempdir()?;

@@ -387,7 +387,7 @@ impl<'a> UsageStage<'a> {
         subscriber.copied().unwrap_or_else(|| self.used[members[0]].home)
     }
 
-    /// Adds up the charges of one source, rate and item, and the slices of one tier and rate, that several periods made.
+    /// Adds up the charges of one item, source and rate, and the slices of one tier and rate, from several periods.
     pub(super) fn merge(&mut self, first: usize, pool: Option<u32>, price: &PriceId) -> Result<(), FoldError> {
         let overflow = || FoldError::Overflow { what: format!("the amount under price {price}") };
         self.charges[first..]

@@ -33,7 +33,7 @@ impl LiveSlot {
 impl SlotData {
     /// Notes the last day of a customer's usage in the running cycle. That of other cycles can be of any day.
     ///
-    /// It is yesterday, so that a change from today leaves the usage alone. A plan that has begun today keeps its usage.
+    /// It is yesterday, so that a change from today leaves the usage alone, unless a plan has begun today.
     fn mark_undated(&mut self, number: u32, now: Timestamp) {
         let Some(customer) = Some(&self.roots[number]).filter(|customer| customer.series() > 0) else { return };
         let local = customer.calendar().local(now).clamp(Timestamp::FIRST, Timestamp(Timestamp::END.0 - 1));

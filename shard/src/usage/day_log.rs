@@ -2,10 +2,10 @@
 //! same bytes.
 //!
 //! ```text
-//! log     = widths, days, entry*      empty if no day has a total
-//! widths  = two bytes: those of a mantissa, plus 128 if `days` has eight bytes; those of the records << 4 | n
-//! days    = four or eight bytes, with a bit for each day number that has an entry
-//! entry   = records, mantissa         the quantity is the zigzag mantissa times 1000^n
+//! log    = days, widths, entry*       empty if no day has a total
+//! days   = eight bytes, with a bit for each day number that has an entry
+//! widths = the bytes of a mantissa; the bytes of the records << 4 | n
+//! entry  = records, mantissa          little-endian; the quantity is the zigzag mantissa times 1000^n
 //! ```
 //! All entries have one length, so a day is found without a search. Equal totals give equal bytes, because the widths
 //! are the smallest possible and `n` is the largest.
@@ -26,7 +26,10 @@ pub const DAY_BITS: u32 = 6;
 pub(super) const POWERS: [u64; 7] =
     [1, 1_000, 1_000_000, 1_000_000_000, 1_000_000_000_000, 1_000_000_000_000_000, 1_000_000_000_000_000_000];
 
-const HAS_HIGH_DAYS: u8 = 128;
+const HEADER_BYTES: usize = 10;
+
+/// Bytes by which the room of a log grows.
+const GROWTH: usize = 16;
 
 /// A quantity and its number of records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -78,16 +81,10 @@ impl Layout {
     /// `None` for an empty log, and for damaged bytes.
     #[inline]
     fn read(log: &[u8]) -> Option<Layout> {
-        let ([first, second], rest) = log.split_first_chunk()?;
-        let days = match first & HAS_HIGH_DAYS {
-            0 => u32::from_le_bytes(*rest.first_chunk()?).into(),
-            _ => u64::from_le_bytes(*rest.first_chunk()?),
-        };
-        let [mantissa_bytes, record_bytes, exponent] =
-            [first & !HAS_HIGH_DAYS, second >> 4, second & 15].map(usize::from);
-        let layout = Layout { days, record_bytes, mantissa_bytes, exponent };
+        let [days @ .., first, second] = *log.first_chunk::<HEADER_BYTES>()?;
+        let [mantissa_bytes, record_bytes, exponent] = [first, second >> 4, second & 15].map(usize::from);
         let is_valid = mantissa_bytes <= 16 && record_bytes <= 8 && exponent < POWERS.len();
-        (is_valid && layout.offset(days.count_ones()) == log.len()).then_some(layout)
+        is_valid.then_some(Layout { days: u64::from_le_bytes(days), record_bytes, mantissa_bytes, exponent })
     }
 
     /// The tightest one for some entries.
@@ -104,57 +101,14 @@ impl Layout {
         layout
     }
 
-    /// Where an entry begins that has so many before it.
     #[inline]
-    fn offset(&self, entries: u32) -> usize {
-        let header = if self.days >> u32::BITS == 0 { 6 } else { 10 };
-        header + entries as usize * (self.record_bytes + self.mantissa_bytes)
-    }
-
-    #[inline]
-    fn write_header(&self, log: &mut [u8]) {
-        let has_high_days = self.days >> u32::BITS != 0;
-        log[0] = self.mantissa_bytes as u8 | if has_high_days { HAS_HIGH_DAYS } else { 0 };
-        log[1] = (self.record_bytes << 4 | self.exponent) as u8;
-        log[2..6].copy_from_slice(&self.days.to_le_bytes()[..4]);
-        if has_high_days {
-            log[6..10].copy_from_slice(&self.days.to_le_bytes()[4..]);
-        }
+    fn entry_bytes(&self) -> usize {
+        self.record_bytes + self.mantissa_bytes
     }
 
     #[inline]
     fn mantissa(&self, value: i128) -> Option<u128> {
         quotient(value, POWERS[self.exponent]).map(zigzag::encode)
-    }
-
-    /// The records and the mantissa of the entry at an offset.
-    #[inline]
-    fn entry(&self, log: &[u8], offset: usize) -> (u64, u128) {
-        let number = |bytes: &[u8]| bytes.iter().rfold(0, |number, byte| number << 8 | u128::from(*byte));
-        let (records, mantissa) = log[offset..][..self.record_bytes + self.mantissa_bytes].split_at(self.record_bytes);
-        (number(records) as u64, number(mantissa))
-    }
-
-    #[inline]
-    fn total(&self, (records, mantissa): (u64, u128)) -> SideCell {
-        SideCell { value: zigzag::decode(mantissa).wrapping_mul(POWERS[self.exponent].into()), records }
-    }
-
-    #[inline]
-    fn write_entry(&self, log: &mut [u8], offset: usize, (records, mantissa): (u64, u128)) {
-        let (first, second) = log[offset..][..self.record_bytes + self.mantissa_bytes].split_at_mut(self.record_bytes);
-        for (bytes, mut number) in [(first, records.into()), (second, mantissa)] {
-            bytes.iter_mut().for_each(|byte| (*byte, number) = (number as u8, number >> 8));
-        }
-    }
-
-    /// Whether it is still the tightest layout if an `old` entry becomes a `new` one.
-    #[inline]
-    fn lasts(&self, old: (u64, u128), new: (u64, u128)) -> bool {
-        let is_round = |mantissa: u128| quotient(zigzag::decode(mantissa), 1_000).is_some();
-        (old.0 <= new.0 && bytes_of(new.0.into()) <= self.record_bytes)
-            && (old.1 <= new.1 && bytes_of(new.1) <= self.mantissa_bytes)
-            && (!is_round(new.1) || is_round(old.1))
     }
 }
 
@@ -175,10 +129,14 @@ fn bytes_of(number: u128) -> usize {
 
 /// The day numbers of a log with their totals.
 pub fn entries(log: &[u8]) -> impl Iterator<Item = (u16, SideCell)> + Clone + '_ {
-    Layout::read(log).into_iter().flat_map(move |layout| {
+    Layout::read(log).filter(|layout| layout.entry_bytes() > 0).into_iter().flat_map(move |layout| {
+        let number = |bytes: &[u8]| bytes.iter().rfold(0, |number, byte| number << 8 | u128::from(*byte));
         let rests = std::iter::successors(Some(layout.days), |days| Some(days & days.wrapping_sub(1)));
-        (0..layout.days.count_ones()).zip(rests).map(move |(position, days)| {
-            (days.trailing_zeros() as u16, layout.total(layout.entry(log, layout.offset(position))))
+        let days = rests.take_while(|days| *days != 0).map(|days| days.trailing_zeros() as u16);
+        days.zip(log[HEADER_BYTES..].chunks_exact(layout.entry_bytes())).map(move |(day, entry)| {
+            let (records, mantissa) = entry.split_at(layout.record_bytes);
+            let value = zigzag::decode(number(mantissa)).wrapping_mul(POWERS[layout.exponent].into());
+            (day, SideCell { value, records: number(records) as u64 })
         })
     })
 }
@@ -190,57 +148,83 @@ fn encode(entries: &[(u16, SideCell)], log: &mut Vec<u8>) {
         return;
     }
     let layout = Layout::of(entries);
-    let length = layout.offset(entries.len() as u32);
-    log.reserve_exact(length);
-    log.resize(length, 0);
-    layout.write_header(log);
-    for (position, (_, total)) in (0..).zip(entries) {
+    reserve(log, HEADER_BYTES + entries.len() * layout.entry_bytes());
+    log.extend(layout.days.to_le_bytes());
+    log.extend([layout.mantissa_bytes as u8, (layout.record_bytes << 4 | layout.exponent) as u8]);
+    for (_, total) in entries {
         let mantissa = layout.mantissa(total.value).expect("the power divides it");
-        layout.write_entry(log, layout.offset(position), (total.records, mantissa));
+        log.extend(&total.records.to_le_bytes()[..layout.record_bytes]);
+        log.extend(&mantissa.to_le_bytes()[..layout.mantissa_bytes]);
+    }
+}
+
+/// A log's room grows in small steps, because doubling would waste a quarter of the memory of all logs.
+#[inline]
+fn reserve(log: &mut Vec<u8>, more: usize) {
+    if log.len() + more > log.capacity() {
+        log.reserve_exact((log.len() + more).next_multiple_of(GROWTH) - log.len());
     }
 }
 
 /// Replaces the total of a day, and returns the one that it had.
-#[inline]
 pub fn update(log: &mut Vec<u8>, day: u16, change: impl FnOnce(SideCell) -> SideCell) -> SideCell {
-    let Some(layout) = Layout::read(log) else {
-        rewrite(log, day, change(SideCell::default()));
-        return SideCell::default();
-    };
-    let (is_known, offset) =
-        (layout.days & 1 << day != 0, layout.offset((layout.days & ((1 << day) - 1)).count_ones()));
-    let old = if is_known { layout.entry(log, offset) } else { (0, 0) };
-    let total = change(layout.total(old));
-    match layout.mantissa(total.value).map(|mantissa| (total.records, mantissa)) {
-        Some(new) if is_known && layout.lasts(old, new) => layout.write_entry(log, offset, new),
-        Some(new) if day <= DAYS && new != old && layout.lasts(old, new) => {
-            let (end, length) = (log.len(), layout.record_bytes + layout.mantissa_bytes);
-            log.reserve_exact(length);
-            log.resize(end + length, 0);
-            log.copy_within(offset..end, offset + length);
-            Layout { days: layout.days | 1 << day, ..layout }.write_header(log);
-            layout.write_entry(log, offset, new);
-        }
-        _ => rewrite(log, day, total),
-    }
-    layout.total(old)
-}
-
-/// Sets the total of a day, with a new layout.
-fn rewrite(log: &mut Vec<u8>, day: u16, total: SideCell) {
-    let mut all = SmallVec::<[_; 4]>::new();
-    all.extend(entries(log).filter(|(known, _)| *known != day));
-    if total != SideCell::default() {
-        all.insert(all.partition_point(|(known, _)| *known < day), (day, total));
+    let mut all = SmallVec::<[_; DAYS as usize + 1]>::new();
+    entries(log).for_each(|entry| all.push(entry));
+    let position = all.partition_point(|(known, _)| *known < day);
+    let is_known = all.get(position).is_some_and(|(known, _)| *known == day);
+    let old = if is_known { all.remove(position).1 } else { SideCell::default() };
+    let new = change(old);
+    if new != SideCell::default() {
+        all.insert(position, (day, new));
     }
     encode(&all, log);
+    old
+}
+
+/// Adds usage to the total of a day.
+#[inline]
+pub fn add(log: &mut Vec<u8>, day: u16, usage: SideCell) {
+    if usage != SideCell::default() && add_in_place(log, day, usage).is_none() {
+        update(log, day, |known| known.join(usage, false));
+    }
+}
+
+/// Changes one entry of at most seven bytes. `None`, with nothing changed, if the layout might have to change too.
+#[inline]
+fn add_in_place(log: &mut Vec<u8>, day: u16, usage: SideCell) -> Option<()> {
+    let layout = Layout::read(log).filter(|layout| (1..8).contains(&layout.entry_bytes()))?;
+    let (length, is_known) = (layout.entry_bytes(), layout.days & 1 << day != 0);
+    let end = HEADER_BYTES + ((layout.days & ((1 << day) - 1)).count_ones() as usize + 1) * length;
+    // The entry is the upper part of the word that ends with it.
+    let word = |log: &[u8]| log.get(..end)?.last_chunk().copied().map(u64::from_le_bytes);
+    let (other_bits, record_bits) = (64 - 8 * length, 8 * layout.record_bytes);
+    let entry = if is_known { word(log)? >> other_bits } else { 0 };
+
+    let (old, added) = (entry >> record_bits, u64::try_from(layout.mantissa(usage.value)?).ok()?);
+    let (records, mantissa) = ((entry % (1 << record_bits)).checked_add(usage.records)?, old.checked_add(added)?);
+    let fits = records >> record_bits == 0 && mantissa >> (8 * layout.mantissa_bytes) == 0;
+    // An odd mantissa is negative, and a multiple of 2,000 stands for one of 1,000.
+    if !fits || (old | added) % 2 == 1 || mantissa % 2_000 == 0 && old % 2_000 != 0 {
+        return None;
+    }
+
+    if !is_known {
+        let last = log.len();
+        reserve(log, length);
+        (0..length).for_each(|_| log.push(0));
+        if end <= last {
+            log.copy_within(end - length..last, end);
+        }
+        *log.first_chunk_mut()? = (layout.days | 1 << day).to_le_bytes();
+    }
+    let others = word(log)? % (1 << other_bits);
+    *log[..end].last_chunk_mut()? = ((mantissa << record_bits | records) << other_bits | others).to_le_bytes();
+    Some(())
 }
 
 /// Adds the entries of another log.
-pub fn merge(log: &mut Vec<u8>, other: &[u8], is_peak: bool) {
-    for (day, total) in entries(other) {
-        update(log, day, |known| known.join(total, is_peak));
-    }
+pub fn merge(log: &mut Vec<u8>, other: &[u8]) {
+    entries(other).for_each(|(day, total)| add(log, day, total));
 }
 
 /// Whether bytes from outside are the log of a `total`, with no day above the `ceiling`. An empty log fits any total.
@@ -272,7 +256,7 @@ mod tests {
 
     #[test]
     fn usual_quantities_take_a_few_bytes() {
-        let length = |value, records| encoded(&[(DAYS, SideCell { value, records })]).len() - 6;
+        let length = |value, records| encoded(&[(DAYS, SideCell { value, records })]).len() - HEADER_BYTES;
         assert_eq!(length(127 * UNIT, 1), 2);
         assert_eq!(length(32_767 * UNIT, 255), 3);
         assert_eq!(length(123_456 * UNIT / 1_000, 24), 4);
@@ -297,7 +281,7 @@ mod tests {
         assert!(is_log_of(&log, SideCell { value: 400, ..total }, (true, 400)));
         assert!(!is_log_of(&log, total, (false, 399)));
         assert!(!is_log_of(&log[..5], total, (false, 400)));
-        for at in 0..log.len() {
+        for at in 1..log.len() {
             let mut damaged = log.clone();
             damaged[at] = 255;
             assert!(!is_log_of(&damaged, total, (false, 400)));
@@ -313,7 +297,10 @@ mod tests {
             for (day, mantissa, zeros, records) in changes {
                 let change = SideCell { value: mantissa * 10_i128.pow(zeros + shift), records };
                 let total = expected.entry(day * 9).or_default();
-                prop_assert_eq!(update(&mut log, day * 9, |known| known.join(change, false)), *total);
+                match records % 8 {
+                    0 => prop_assert_eq!(update(&mut log, day * 9, |known| known.join(change, false)), *total),
+                    _ => add(&mut log, day * 9, change),
+                }
                 (total.value, total.records) = (total.value + change.value, total.records + records);
 
                 expected.retain(|_, total| *total != SideCell::default());

@@ -95,24 +95,21 @@ struct LoggedDays {
     /// The cell's value when it was last logged. Halves avoid the padding of an `i128`.
     value: [u64; 2],
     records: u64,
-    log: Box<[u8]>,
+    log: Vec<u8>,
 }
 
 impl LoggedDays {
-    /// Adds the part of a cell's total that is not logged to a day of a copy of the log.
+    /// The part of a cell's total that is not logged.
     #[inline]
-    fn complete(&self, log: &mut Vec<u8>, day: u16, (value, records): (i128, u64)) {
+    fn rest_of(&self, (value, records): (i128, u64)) -> SideCell {
         let logged = (u128::from(self.value[0]) | u128::from(self.value[1]) << 64) as i128;
-        let rest = SideCell { value: value - logged, records: records - self.records };
-        if rest != SideCell::default() {
-            day_log::update(log, day, |known| known.join(rest, false));
-        }
+        SideCell { value: value - logged, records: records - self.records }
     }
 
-    /// With a log that accounts for the whole total of its cell.
+    /// Notes that the log accounts for the whole total of its cell.
     #[inline]
-    fn new(log: Vec<u8>, (value, records): (i128, u64)) -> LoggedDays {
-        LoggedDays { value: [value as u64, (value as u128 >> 64) as u64], records, log: log.into() }
+    fn set_total(&mut self, (value, records): (i128, u64)) {
+        (self.value, self.records) = ([value as u64, (value as u128 >> 64) as u64], records);
     }
 }
 
@@ -206,13 +203,13 @@ impl Lane {
     /// Counts a record that makes `peak` the highest value of a day.
     pub fn count_peak(&mut self, number: u32, day: u16, peak: i128) {
         self.log_current_day(number);
-        let mut log = Vec::from(std::mem::take(&mut self.logged_mut(number).log));
-        day_log::update(&mut log, day, |known| SideCell { value: peak, records: known.records + 1 });
-        let highest = day_log::entries(&log).map(|(_, total)| total.value).max().unwrap_or(0);
+        let log = &mut self.logged_mut(number).log;
+        day_log::update(log, day, |known| SideCell { value: peak, records: known.records + 1 });
+        let highest = day_log::entries(log).map(|(_, total)| total.value).max().unwrap_or(0);
         self.cells[number as usize].set_day(day);
         self.count(number, day, highest, true);
         let total = self.read(number);
-        *self.logged_mut(number) = LoggedDays::new(log, total);
+        self.logged_mut(number).set_total(total);
     }
 
     /// Moves the usage of a cell's current day to its log.
@@ -220,9 +217,9 @@ impl Lane {
         let (day, total) = (self.cells[number as usize].day(), self.read(number));
         if total.1 > 0 {
             let logged = self.logged_mut(number);
-            let mut log = Vec::from(std::mem::take(&mut logged.log));
-            logged.complete(&mut log, day, total);
-            *logged = LoggedDays::new(log, total);
+            let usage = logged.rest_of(total);
+            day_log::add(&mut logged.log, day, usage);
+            logged.set_total(total);
         }
     }
 
@@ -253,7 +250,7 @@ impl Lane {
             // There is room for a usual entry, so that one allocation is enough.
             log.reserve(logged.log.len() + 16);
             log.extend_from_slice(&logged.log);
-            logged.complete(log, day, self.read(number));
+            day_log::add(log, day, logged.rest_of(self.read(number)));
         }
     }
 
@@ -263,7 +260,9 @@ impl Lane {
         self.date(number, last);
         if count > 0 {
             let total = self.read(number);
-            *self.logged_mut(number) = LoggedDays::new(log.to_vec(), total);
+            let logged = self.logged_mut(number);
+            logged.log = log.to_vec();
+            logged.set_total(total);
         }
     }
 

@@ -55,7 +55,7 @@ impl Observation {
             Join::Add => {
                 self.value = self.value.saturating_add(other.value);
                 let mut log = Vec::from(std::mem::take(&mut self.id));
-                day_log::merge(&mut log, &other.id, false);
+                day_log::merge(&mut log, &other.id);
                 self.id = log.into();
             }
             Join::Latest if (other.end, &other.id, other.value) > (self.end, &self.id, self.value) => *self = other,

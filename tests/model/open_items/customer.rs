@@ -374,8 +374,15 @@ impl Customer {
             }
             cause => {
                 let (source, earlier) = self.source(cycle);
-                let bodies =
-                    source.documents(cause, &earlier, &self.bodies(cycles.bills_being_voided())).unwrap().bodies;
+                let documents = |cause| source.documents(cause, &earlier, &self.bodies(cycles.bills_being_voided()));
+                // These credit notes are goodwill.
+                let decided = match documents(cause) {
+                    Err(why) if why.contains("--credit-notes") => {
+                        documents(Some(&Cause::Decided(CreditedUsage::Separate)))
+                    }
+                    documents => documents,
+                };
+                let bodies = decided.unwrap().bodies;
                 let archive = source.run.map_or_else(|| view.archive(&root(), cycle).unwrap(), |(_, archive)| archive);
                 let hash = *blake3::hash(&archive).as_bytes();
                 self.machine.contents.insert(hash, archive);

@@ -14,7 +14,7 @@ use crate::pricing::document::Aggregation;
 use crate::usage::observation::removed_usage;
 
 /// Only a person knows whether a credit note was goodwill or was meant for the usage that a correction removes. The
-/// `bills` are held if they differ from the `absorbing` ones, which assume the latter.
+/// `bills` are held if they ask for less than the `absorbing` ones, which assume the latter.
 pub(crate) fn check_credited_usage(
     bills: &[BillBody],
     earlier: &[BillBody],
@@ -33,7 +33,7 @@ pub(crate) fn check_credited_usage(
     let absorbing = absorbing()?;
     for bill in doubtful {
         let same = absorbing.iter().find(|other| other.payer == bill.payer).map(|other| other.payable);
-        if let Some(same) = same.filter(|same| *same != bill.payable) {
+        if let Some(same) = same.filter(|same| *same > bill.payable) {
             let [same, separate] = [same, bill.payable].map(|amount| amount.digits(bill.currency));
             return Err(FoldError::CreditedUsage { same, separate });
         }

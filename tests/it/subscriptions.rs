@@ -103,6 +103,8 @@ async fn set_up(client: &Client) -> anyhow::Result<()> {
         "meters": [{ "id": "calls", "service": "api", "usage_type": "calls" }],
         "skus": [{ "id": "calls", "match": { "service": "api" }, "unit": "calls", "rate": "0.10" }],
         "plans": [plan("a", "100", "start"), plan("b", "160", "start"), plan("seats", "10", "calendar")],
+        // An automatic purchase bill would race with the bills that the test issues.
+        "sign_up": { "at_once": false },
     });
     let cycles: Value = json!({ "first": "2026-09", "close": "manual" });
     let hierarchy =

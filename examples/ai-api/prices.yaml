@@ -8,8 +8,6 @@ issuer:
   country: US
   payment_days: 0
   layout: compact
-# Bought credits pay for tokens, and the card pays for the plan.
-sign_up: { prepaid_services: [llm] }
 self_service: { plans: [free, pro], cancel: true, credits: ["10", "50"], address: true }
 terms:
   - name: standard

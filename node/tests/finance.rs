@@ -191,3 +191,8 @@ fn calls_edit_holdings() {
 fn usage_has_days_and_corrections_know_their_records() {
     run("test_days");
 }
+
+#[test]
+fn every_cent_of_a_wallet_is_accounted_for() {
+    run("test_wallets");
+}

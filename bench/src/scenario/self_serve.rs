@@ -25,6 +25,7 @@ kind: Catalogue
 name: list
 currency: USD
 effective: 2025-01
+sign_up: { prepaid_expires_after: LIFETIME }
 meters: [{ id: calls, service: api, usage_type: calls }]
 skus: [{ id: calls, match: { service: api }, unit: calls, rate: "0.10" }]
 ---
@@ -78,6 +79,9 @@ pub struct Options {
     /// Instead: query one prepaid customer for each connection, with a usage event before each query
     #[arg(long, conflicts_with_all = ["customers", "months", "history"])]
     pub reads: bool,
+    /// Time after which each top-up expires, such as '12 months'
+    #[arg(long, value_name = "TIME", default_value = "never")]
+    pub expires_after: String,
 }
 
 /// The method and path of a call, and its body.
@@ -106,7 +110,7 @@ pub async fn run(options: &Options) -> Result<()> {
     ForwardClock::set(&folder.path().join("node"), noon(first, 0)).await?;
     let node = Process::start(folder.path().join("node"), "127.0.0.1:0", &[])?;
     let client = Client::connect(std::slice::from_ref(&node.address), local::administrator()).await?;
-    apply(&client, "catalogue", CATALOGUE.to_owned()).await?;
+    apply(&client, "catalogue", CATALOGUE.replace("LIFETIME", &options.expires_after)).await?;
     let grant = Some(Grant { roles: vec![Role::Billing.into(), Role::Producer.into()], ..Grant::default() });
     let request = CreateTokenRequest { name: "app".into(), grant, lifetime: "never".into(), ..Default::default() };
     let token = client.create_token(request).await?.text;

@@ -53,7 +53,8 @@ as_json! {
     CurrencyRevenue: currency months;
     MonthRevenue: month revenue recurring services;
     ServiceRevenue: service revenue recurring;
-    AllowanceRow: kind id unit granted left subscription left_at_close;
+    AllowanceRow: kind id unit granted left subscription left_at_close lots;
+    Lot: id granted left expires_on;
     CurrentPlan: subscription plan status seats account renews_on ends_on;
     PayerCycleTotal: payer currency total;
 }

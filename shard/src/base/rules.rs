@@ -111,6 +111,8 @@ pub struct Rules {
     pub splits_all_usage: bool,
     /// A correction of usage that has a credit note waits until someone says whether both concern the same usage.
     pub holds_credited_usage: bool,
+    /// The close turns the unspent value of an expired prepayment into revenue.
+    pub books_breakage: bool,
 }
 
 impl Rules {
@@ -162,6 +164,7 @@ impl Rules {
             prints_settlement: machine >= 4,
             splits_all_usage: machine >= 4,
             holds_credited_usage: machine >= 4,
+            books_breakage: machine >= 4,
         }
     }
 
@@ -263,6 +266,8 @@ pub enum Feature {
     RearmedAlerts,
     /// The tiers of a plan can follow its own months.
     PlanMonths,
+    /// Top-ups can expire, expiry raises events, refunds follow what a wallet has paid, and a cap can be for a day.
+    Wallets,
 }
 
 impl Feature {
@@ -293,7 +298,8 @@ impl Feature {
             | DayLogs
             | RecordStates
             | RearmedAlerts
-            | PlanMonths => 4,
+            | PlanMonths
+            | Wallets => 4,
         }
     }
 }

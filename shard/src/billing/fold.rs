@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::adjustments::commission::{has_commission, note_commission, return_commission};
+use super::adjustments::expiry::post_expiries;
 use super::adjustments::paid_terms::return_taxes;
 use super::adjustments::payments::PaymentNotes;
 use super::adjustments::return_stage::{Returns, give_back};
@@ -180,6 +181,8 @@ pub(super) fn fold_under<'a>(
     }
     drafts.iter_mut().try_for_each(|draft| return_taxes(draft, input))?;
     charge_deficit(input, &mut drafts)?;
+    post_expiries(input, &mut drafts)
+        .ok_or_else(|| FoldError::Overflow { what: "an expired prepayment".to_owned() })?;
     drafts.retain(|draft| !draft.is_empty());
     let usage = (&used[..], &charged.quantities[..], &mut charged.pools[..]);
     let (count, mut bodies) = (drafts.len(), memory.bodies.take(drafts.len()));

@@ -9,6 +9,7 @@ use super::cash::payment::{Direction, Notice, Payment, Route};
 use super::cash::reference::Reference;
 use super::day::Day;
 use super::ledger::PaymentId;
+use super::notify::event::ExpiryEvent;
 use super::notify::feed::LaneProgress;
 use super::notify::mail::MailFailure;
 use super::notify::watch::{Measurement, WatchRule};
@@ -140,6 +141,13 @@ pub enum SlotAction {
     /// Raises the events of a customer's subscriptions up to today.
     SubscriptionEvents {
         root: AccountId,
+    },
+    /// Raises the events for a customer's credits and prepayments of the days `after` one and up to another.
+    Expiries {
+        root: AccountId,
+        after: Option<Day>,
+        until: Day,
+        events: Vec<ExpiryEvent>,
     },
 }
 
@@ -309,6 +317,7 @@ impl BooksCommand {
             | SlotAction::Watch { root, .. }
             | SlotAction::Observe { root, .. }
             | SlotAction::SubscriptionEvents { root }
+            | SlotAction::Expiries { root, .. }
             | SlotAction::DismissUnpriced { root, .. } => Some(root),
             SlotAction::Total { listing, action: TotalAction::Count { .. } } => Some(&listing.seller),
             _ => None,

@@ -22,6 +22,9 @@ use crate::billing::sales::is_proceeds;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::pricing::order::Stage;
 
+/// The service under which reports list the revenue from expired prepayments.
+pub const BREAKAGE_SERVICE: &str = "breakage";
+
 /// One service's unrounded amounts in one month and currency.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RevenueRow {
@@ -169,13 +172,18 @@ impl RevenueSums {
             });
             of_clause.map(|posting| posting.change.0).reduce(|sum, change| sum + change)
         };
+        for posting in body.balances.iter().filter(|posting| posting.key.kind == BalanceKind::Breakage) {
+            let currency = posting.key.valued().map_or(body.currency, |(_, currency)| currency);
+            self.add((currency, body.cycle), BREAKAGE_SERVICE, [posting.change.0, 0]);
+        }
+        let expired = |clause: &str| value(BalanceKind::Breakage, clause).unwrap_or_default();
         if body.refund.is_some() && body.rated_lines().is_empty() {
             for item in &body.items {
                 let unused = BalanceKey::new(BalanceKind::Purchase, item.sku.as_str()).refunded();
                 let face =
                     body.balances.iter().find(|posting| posting.key == unused).map_or(0, |posting| posting.change.0);
                 let amount = value(BalanceKind::Liability, item.sku.as_str()).map_or(face, |change| -change);
-                self.add(key, &item.series.service, [amount, 0]);
+                self.add(key, &item.series.service, [amount - expired(item.sku.as_str()), 0]);
             }
             return;
         }
@@ -189,7 +197,7 @@ impl RevenueSums {
         }
         for (posting, (id, _)) in liabilities.filter_map(|posting| Some((posting, posting.key.valued()?))) {
             let sold = value(BalanceKind::LotValue, &id).unwrap_or_default();
-            for (kind, value) in [(LineKind::Fee, sold), (LineKind::Prepaid, posting.change.0 - sold)] {
+            for (kind, value) in [(LineKind::Fee, sold), (LineKind::Prepaid, posting.change.0 + expired(&id) - sold)] {
                 let is_of_clause = |line: &&Line| {
                     line.kind() == kind
                         && matches!(&line.source, Source::Clause { clause, .. } if clause.as_str() == id)

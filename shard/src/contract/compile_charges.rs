@@ -226,7 +226,15 @@ impl Compiler<'_> {
         let amount = self.prepaid_amount(own, path);
         let service = self.service(id, own.service.as_deref(), path);
         let purchase = own.purchase.then(|| Purchase { payer: own.payer.clone(), service });
-        Mechanism::Prepayment(Prepayment { amount, share, purchase, auto_top_up: self.auto_top_up(own, path) })
+        let (auto_top_up, wallet) = (self.auto_top_up(own, path), self.wallet(own, path));
+        Mechanism::Prepayment(Prepayment {
+            amount,
+            share,
+            purchase,
+            auto_top_up,
+            is_usage_only: own.usage_only,
+            wallet,
+        })
     }
 
     pub(super) fn percent_fee(

@@ -1,6 +1,7 @@
 //! Checks the grants of a contract, and compiles the top-ups of a prepayment.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::compile::{AMOUNT_MAX, Compiler};
 use super::document::ClauseDocument::{self, Credit, FixedDiscount, Percent, Prepayment};
@@ -11,6 +12,7 @@ use super::prepayment::AutoTopUp;
 use crate::base::money::Money;
 use crate::base::problem::DocumentPath;
 use crate::base::time::CycleId;
+use crate::pricing::lifetime::Lifetime;
 
 /// Automatic top-ups in one cycle, by default and at most.
 const LIMIT_DEFAULT: u32 = 5;
@@ -101,6 +103,21 @@ impl Compiler<'_> {
             let message = format!("a `limit` of {limit} automatic top-ups in a cycle is out of range");
             self.problems.error(&path.key("limit"), message, format!("use a number from 1 to {LIMIT_MAX}"));
         }
-        Some(Box::new(AutoTopUp { below, amount, limit, after_payment: rule.after_payment }))
+        if let Some(Err(why)) = rule.expires_after.as_deref().map(str::parse::<Lifetime>) {
+            self.problems.error(&path.key("expires_after"), why, Lifetime::HELP);
+        }
+        let (after_payment, expires_after) = (rule.after_payment, rule.expires_after.clone());
+        Some(Box::new(AutoTopUp { below, amount, limit, after_payment, expires_after }))
+    }
+
+    /// The wallet of a lot. Its balances are deleted after its expiry, so only a top-up can make one.
+    pub(super) fn wallet(&mut self, clause: &PrepaymentDocument, path: &DocumentPath) -> Option<Arc<str>> {
+        let wallet = clause.wallet.as_deref()?;
+        let is_granted = || self.entries.grants.top_ups.iter().any(|top_up| top_up.prepayment == clause.id);
+        if !self.work.trusts() && (!clause.purchase || clause.auto_top_up.is_some() || !is_granted()) {
+            let message = format!("prepayment {} sets `wallet`, but is not the lot of a top-up", clause.id);
+            self.problems.error(&path.key("wallet"), message, "remove `wallet`, or add the amount with a top-up");
+        }
+        Some(wallet.into())
     }
 }

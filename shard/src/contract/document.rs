@@ -403,6 +403,12 @@ impl ClauseDocument {
         }
     }
 
+    /// Whether it has a term of a prepayment that machine version 3 cannot read.
+    pub(crate) fn has_wallet_terms(&self) -> bool {
+        let ClauseDocument::Prepayment(terms) = self else { return false };
+        terms.usage_only || terms.wallet.is_some() || terms.auto_top_up.iter().any(|rule| rule.expires_after.is_some())
+    }
+
     /// `effective` and `until`, if a credit or a coupon can be such a clause.
     pub(crate) fn grant_dates_mut(&mut self) -> Option<[&mut Option<CycleOrDay>; 2]> {
         match self {

@@ -249,6 +249,12 @@ clause!(
         /// Lines to remove from `scope`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
+        /// If true, the balance pays only for usage, and not for fees or minimums. Default: false.
+        #[serde(default, skip_serializing_if = "is_default")]
+        usage_only: bool,
+        /// The prepayment that this clause is a lot of. Reckoner sets it when a top-up needs a clause of its own.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        wallet: Option<String>,
         /// Total amount paid in advance. The top-ups in the contract's `grants` are added to it.
         amount: String,
         /// Percentage discount on the charges that the balance pays for. Must be below 100.

@@ -9,6 +9,7 @@ use super::document_clause::CreditStage;
 use super::grants::{AutoTopUpDocument, TopUpDocument};
 use super::holdings::call_clause::{CallClause, CallKind};
 use super::holdings::entries::Holdings;
+use super::holdings::lots::WalletRules;
 use super::holdings::split::SplitContract;
 use super::past_grants::{GrantKey, PastGrants};
 use super::shared::document::TAX_RATES_CLAUSE;
@@ -16,15 +17,23 @@ use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, CycleOrDay, Timestamp};
 
-/// The id of the prepayment that a first top-up opens, unless the request names one.
-const DEFAULT_PREPAYMENT: &str = "prepaid";
-
 /// A change to the grants of a customer. A `prepayment` of `None` stands for the customer's only prepayment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GrantRequest {
     Clause(ClauseGrant),
-    TopUp { id: String, prepayment: Option<String>, amount: Money, is_automatic: bool },
-    AutoTopUp { prepayment: Option<String>, rule: Option<AutoTopUpDocument> },
+    TopUp {
+        id: String,
+        prepayment: Option<String>,
+        amount: Money,
+        is_automatic: bool,
+        /// A [`Lifetime`](crate::pricing::lifetime::Lifetime). Defaults to that of the catalogue.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        expires_after: Option<String>,
+    },
+    AutoTopUp {
+        prepayment: Option<String>,
+        rule: Option<AutoTopUpDocument>,
+    },
 }
 
 /// A credit or a coupon.
@@ -61,39 +70,46 @@ impl GrantRequest {
         }
     }
 
-    /// Changes the holdings, and returns the id of the clause concerned. `shared` has the ids of the customer's shared
-    /// clauses, and `current` is the current cycle. A new prepayment pays for `services`, or for everything.
+    /// Whether it sets a lifetime, which needs machine version 4.
+    pub(crate) fn has_lifetime(&self) -> bool {
+        matches!(
+            self,
+            GrantRequest::TopUp { expires_after: Some(_), .. }
+                | GrantRequest::AutoTopUp { rule: Some(AutoTopUpDocument { expires_after: Some(_), .. }), .. }
+        )
+    }
+
+    /// Changes the holdings, and returns the id of the clause concerned.
     pub(crate) fn add_to(
         &self,
         contract: &mut SplitContract,
-        (shared, past): (&BTreeSet<String>, &PastGrants),
-        services: &[String],
-        current: CycleId,
+        past: &PastGrants,
+        rules: WalletRules<'_>,
     ) -> Result<String, Refusal> {
+        let (shared, current) = (rules.shared, rules.cycle);
         match self {
             GrantRequest::Clause(grant) if past.has_clause(&grant.id) => {
                 let is_same = past.compare(GrantKey::of_clause(&grant.clause(current)?)) == Some(true);
                 if is_same { Ok(grant.id.clone()) } else { Err(other_terms(&grant.id)) }
             }
             GrantRequest::TopUp { id, prepayment, amount, .. } if past.has_top_up(id) => {
-                let mut named = contract
-                    .holdings
-                    .grants
-                    .top_ups
-                    .iter()
-                    .map(|known| prepayment.as_ref().unwrap_or(&known.prepayment));
+                let wallets = contract.prepayments().map(|known| known.wallet.as_ref().unwrap_or(&known.id));
+                let mut named = wallets.map(|wallet| prepayment.as_ref().unwrap_or(wallet));
                 let is_same = |name: &&String| past.compare(GrantKey::of_top_up(id, name, *amount)) == Some(true);
                 named.find(is_same).cloned().ok_or_else(|| other_terms(id))
             }
             GrantRequest::Clause(grant) => grant.add_to(contract, shared, current).map(|()| grant.id.clone()),
-            GrantRequest::TopUp { id, prepayment, amount, is_automatic } => {
+            GrantRequest::TopUp { id, prepayment, amount, is_automatic, expires_after } => {
                 if let Some(known) = contract.holdings.grants.top_ups.iter().find(|top_up| top_up.id == *id) {
                     let is_same = known.amount.parse().ok() == Some(*amount)
-                        && prepayment.as_ref().is_none_or(|own| *own == known.prepayment);
+                        && prepayment
+                            .as_ref()
+                            .is_none_or(|named| named == contract.holdings.wallet_of(&known.prepayment));
                     return if is_same { Ok(known.prepayment.clone()) } else { Err(other_terms(id)) };
                 }
-                let prepayment = choose_prepayment(prepayment.as_deref(), (contract, shared), current)?;
-                open_prepayment(contract, shared, (&prepayment, services), current);
+                let wallet = rules.choose(prepayment.as_deref(), contract)?;
+                rules.open(&wallet, contract);
+                let prepayment = rules.lot(&wallet, expires_after.as_deref(), contract)?;
                 contract.holdings.grants.top_ups.push(TopUpDocument {
                     id: id.clone(),
                     prepayment: prepayment.clone(),
@@ -104,12 +120,12 @@ impl GrantRequest {
                 Ok(prepayment)
             }
             GrantRequest::AutoTopUp { prepayment, rule } => {
-                let id = choose_prepayment(prepayment.as_deref(), (contract, shared), current)?;
+                let id = rules.choose(prepayment.as_deref(), contract)?;
                 if rule.is_none() && !has_clause(contract, shared, &id) {
                     let detail = "the customer has no prepayment, so there are no automatic top-ups to stop";
                     return Err(Refusal::new(Reason::NotFound, detail));
                 }
-                open_prepayment(contract, shared, (&id, services), current);
+                rules.open(&id, contract);
                 set_rule(&mut contract.holdings, &id, rule.clone())?;
                 Ok(id)
             }
@@ -125,7 +141,10 @@ impl GrantRequest {
     ) -> Result<bool, Refusal> {
         let known = scheduled.clauses().find(|clause| clause.id() == id);
         let is_prepayment = known.map(|known| matches!(known, ClauseDocument::Prepayment(_)));
+        let wallet = before.granted(before.wallet_of(id)).filter(|wallet| wallet.id() != id);
+        let wallet = wallet.filter(|wallet| scheduled.clauses().all(|clause| clause.id() != wallet.id()));
         let scheduled = &mut scheduled.holdings;
+        wallet.into_iter().for_each(|wallet| scheduled.grant(wallet.clone()));
         match (before.granted(id), is_prepayment) {
             (Some(granted), None) => {
                 scheduled.grant(granted.clone());
@@ -188,46 +207,8 @@ impl ClauseGrant {
 }
 
 /// The clause of the catalogue's tax rates always counts, because a grant with its id would switch later rates off.
-fn has_clause(contract: &SplitContract, shared: &BTreeSet<String>, id: &str) -> bool {
+pub(super) fn has_clause(contract: &SplitContract, shared: &BTreeSet<String>, id: &str) -> bool {
     id == TAX_RATES_CLAUSE || shared.contains(id) || contract.clauses().any(|clause| clause.id() == id)
-}
-
-/// The prepayment that a request means. A new one is opened only if none is in force, so a typo cannot open a second.
-fn choose_prepayment(
-    named: Option<&str>,
-    (contract, shared): (&SplitContract, &BTreeSet<String>),
-    current: CycleId,
-) -> Result<String, Refusal> {
-    let terms = &contract.base.document;
-    let is_usable = |clause: &&ClauseDocument| {
-        let heading = clause.heading();
-        matches!(clause, ClauseDocument::Prepayment(_))
-            && heading.effective.map_or(terms.effective, CycleOrDay::first) <= current
-            && heading.until.map(CycleOrDay::after).or(terms.until).is_none_or(|until| current < until)
-    };
-    let usable: Vec<&str> = contract.clauses().filter(is_usable).map(ClauseDocument::id).collect();
-    let new = named.unwrap_or(DEFAULT_PREPAYMENT);
-    let detail = match (named, &usable[..]) {
-        (None, [only]) => return Ok((*only).to_owned()),
-        (Some(id), _) if usable.contains(&id) => return Ok(id.to_owned()),
-        (_, []) if !has_clause(contract, shared, new) => return Ok(new.to_owned()),
-        (_, []) => format!("clause {new} is not a prepayment that applies in {current}; set `prepayment` to a new id"),
-        _ => format!("set `prepayment` to one of the customer's prepayments: {:.400}", usable.join(", ")),
-    };
-    Err(Refusal::new(Reason::InvalidValue, detail))
-}
-
-fn open_prepayment(
-    contract: &mut SplitContract,
-    shared: &BTreeSet<String>,
-    (id, services): (&str, &[String]),
-    current: CycleId,
-) {
-    if !has_clause(contract, shared, id) {
-        let kind = CallKind::Prepayment { services: services.to_vec(), rule: None };
-        let (id, effective) = (id.to_owned(), Some(CycleOrDay::Cycle(current)));
-        contract.holdings.grant(CallClause { id, text: None, effective, until: None, kind }.into_clause());
-    }
 }
 
 /// A prepayment that a file defines takes its rule from that file, which would undo a call when it is applied again.

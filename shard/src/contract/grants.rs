@@ -92,6 +92,9 @@ pub struct AutoTopUpDocument {
     /// A payer with a card always pays first. If true, a payer without one gets no top-up. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub after_payment: bool,
+    /// The time after which each top-up expires, such as `12 months`, `90 days` or `never`. Default: as for any top-up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_after: Option<String>,
 }
 
 /// An amount that the bills of an open cycle had asked in money before a grant, without tax. Reckoner records it.

@@ -1,5 +1,7 @@
 //! Charges settled from what was paid in advance, at a discount (docs/pricing/rules/credits.md).
 
+use std::sync::Arc;
+
 use crate::base::id::AccountId;
 use crate::base::money::{Money, RATE_SCALE, Rate};
 use crate::base::wide::{Rounding, multiply_divide, power_of_ten};
@@ -13,6 +15,9 @@ pub struct Prepayment {
     /// What was not bought yet of the amount is charged.
     pub purchase: Option<Purchase>,
     pub auto_top_up: Option<Box<AutoTopUp>>,
+    pub is_usage_only: bool,
+    /// The prepayment that it is a lot of.
+    pub wallet: Option<Arc<str>>,
 }
 
 /// Buys `amount` whenever the balance is `below` a threshold, at most `limit` times in a cycle.
@@ -22,6 +27,7 @@ pub struct AutoTopUp {
     pub amount: Money,
     pub limit: u32,
     pub after_payment: bool,
+    pub expires_after: Option<String>,
 }
 
 /// Who buys a prepayment.
@@ -64,8 +70,8 @@ mod tests {
     #[test]
     fn the_balance_settles_more_than_it_holds() {
         fn check(net: &str, left: &str, step: i128, expected: (&str, &str)) {
-            let prepayment =
-                Prepayment { amount: Money::ONE, share: "0.1".parse().unwrap(), purchase: None, auto_top_up: None };
+            let (share, (purchase, auto_top_up, is_usage_only, wallet)) = ("0.1".parse().unwrap(), Default::default());
+            let prepayment = Prepayment { amount: Money::ONE, share, purchase, auto_top_up, is_usage_only, wallet };
             let round = |drawn: Money| Some(Money((drawn.0 + step / 2) / step * step));
             let (settled, drawn) = prepayment.settle(net.parse().unwrap(), left.parse().unwrap(), step, round).unwrap();
             assert_eq!((settled.to_string().as_str(), drawn.to_string().as_str()), expected, "{net} {left}");

@@ -188,6 +188,25 @@ impl Clause {
         self.is_in_force(cycle) && (self.days.is_empty() || self.days.iter().any(|span| span.is_active(&period)))
     }
 
+    /// The local time from which it applies to nothing.
+    pub fn end(&self, calendar: &Calendar) -> Option<Timestamp> {
+        let day = self.days.last().and_then(|days| days.to);
+        day.into_iter().chain(self.until.map(|until| calendar.start(until))).min()
+    }
+
+    /// The id of the prepayment that it is a lot of, or else its own.
+    pub fn wallet(&self) -> &str {
+        match &self.mechanism {
+            Mechanism::Prepayment(Prepayment { wallet: Some(wallet), .. }) => wallet,
+            _ => self.id.as_str(),
+        }
+    }
+
+    /// Whether a top-up has added it to another prepayment.
+    pub fn is_lot(&self) -> bool {
+        matches!(self.mechanism, Mechanism::Prepayment(Prepayment { wallet: Some(_), .. }))
+    }
+
     /// When it begins and ends, for putting clauses in order.
     pub(super) fn times(&self) -> (Timestamp, Timestamp) {
         let days = self.days.first().unwrap_or(&Span::ALWAYS);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::compile_ladder::number;
 use super::document::CatalogueDocument;
+use super::lifetime::Lifetime;
 use super::limits::FLAT_MAX;
 use super::self_service::SelfService;
 use super::sign_up::BillingDay;
@@ -18,6 +19,9 @@ const SEATS_MAX: u32 = 1_000_000;
 pub(super) fn check_sign_up(catalogue: &CatalogueDocument, path: &DocumentPath, problems: &mut Problems) {
     if let Some(Err(why)) = catalogue.sign_up.day.as_deref().map(str::parse::<BillingDay>) {
         problems.error(&path.key("day"), why, BillingDay::HELP);
+    }
+    if let Some(Err(why)) = catalogue.sign_up.prepaid_expires_after.as_deref().map(str::parse::<Lifetime>) {
+        problems.error(&path.key("prepaid_expires_after"), why, Lifetime::HELP);
     }
     for (index, service) in catalogue.sign_up.prepaid_services.iter().enumerate() {
         if catalogue.meters.iter().all(|meter| meter.service != *service) {

@@ -30,6 +30,7 @@ pub mod entitlements;
 pub mod fee;
 mod fingerprint;
 pub mod hours;
+pub mod lifetime;
 pub mod limits;
 pub mod meter_versions;
 pub mod order;

@@ -22,9 +22,13 @@ pub struct SignUpDocument {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_once: Option<bool>,
     /// The services that prepaid credit pays for, if a customer's first top-up opens its prepayment. By default, the
-    /// credit pays for all charges, including plan fees.
+    /// credit pays for all usage.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub prepaid_services: Vec<String>,
+    /// The time after which each new top-up expires, such as `12 months` or `90 days`, unless it sets its own. It also
+    /// applies to existing customers, but not to a prepayment that a contract file defines. Default: `never`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prepaid_expires_after: Option<String>,
 }
 
 /// The day on which a new customer's cycles start.

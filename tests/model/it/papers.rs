@@ -86,6 +86,7 @@ fn the_credit_notes_of_a_whole_bill_clear_its_receivable_and_every_tax_account()
             reference: String::new(),
             line: None,
             service: None,
+            unspent: Vec::new(),
         };
 
         // The first credit note is for one line, if the bill has one that can be credited by itself.

@@ -28,6 +28,12 @@ pub struct Deal {
     pub subscription: Option<Value>,
     pub clauses: Vec<Value>,
     pub usage: Vec<Usage>,
+    /// Its cycles start this many days after the first of the month, and all its dates move with them.
+    pub delay: i8,
+    /// Whether account `lab` gets its own bills.
+    pub has_two_payers: bool,
+    /// Whether its percentages, fees and taxes come from a shared contract.
+    pub is_shared: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -43,22 +49,35 @@ impl Deal {
     pub fn total(&self) -> Result<Money, String> {
         let meters = SKUS.map(|id| self.meter(id));
         let skus = SKUS.map(|id| json!({ "id": id, "match": { "service": id }, "unit": id, "price": id }));
-        let catalogue = read(&json!({
+        let (shared, negotiated): (Vec<_>, Vec<_>) = self.clauses.iter().partition(|clause| {
+            self.is_shared && is_of(clause, &["percent", "fixed_discount", "percent_fee", "fee", "custom_line", "tax"])
+        });
+        let shared = json!({
+            "kind": "SharedContract", "name": "standard", "catalogue": "app", "effective": cycle(START), "clauses": shared,
+        });
+        let catalogue = read(&self.delayed(&json!({
             "kind": "Catalogue", "name": "app", "currency": "USD", "effective": cycle(START),
-            "meters": meters, "skus": skus, "prices": self.prices, "plans": self.plans,
-        }))?;
+            "meters": meters, "skus": skus, "prices": self.prices, "plans": self.plans, "shared": [shared],
+        })))?;
+        let payers = &["acme", "lab"][..1 + usize::from(self.has_two_payers)];
         let hierarchy = read(&json!({
-            "kind": "Hierarchy", "customer": "acme", "catalogue": "app", "accounts": [{ "id": "lab" }],
-            "cycles": { "first": cycle(START), "close": "manual" },
+            "kind": "Hierarchy", "customer": "acme", "catalogue": "app", "payers": payers,
+            "accounts": [{ "id": "lab", "payer": payers.last() }],
+            "cycles": { "first": cycle(START), "close": "manual", "day": 1 + self.delay },
         }))?;
-        let contract = read(&json!({
+        let lots = negotiated.iter().filter(|clause| clause["wallet"].is_string());
+        let top_ups =
+            Vec::from_iter(lots.map(|lot| json!({ "id": lot["id"], "prepayment": lot["id"], "amount": "300" })));
+        let contract = read(&self.delayed(&json!({
             "kind": "Contract", "customer": "acme", "effective": cycle(START), "until": cycle(START + MONTHS.months()),
-            "clauses": self.clauses, "subscriptions": self.subscription.as_slice(),
-        }))?;
+            "clauses": negotiated, "subscriptions": self.subscription.as_slice(), "grants": { "top_ups": top_ups },
+            "extends": self.is_shared.then_some("standard"),
+        })))?;
 
         let mut billed = Vec::new();
         for month in (0..MONTHS).map(|month| START + month.months()) {
             let usage = self.usage.iter().enumerate().filter(|(_, usage)| usage.day.first_of_month() == month);
+            let usage = usage.map(|(id, usage)| (id, Usage { day: usage.day + self.delay.days(), ..*usage }));
             let records: Vec<UsageRecord> = usage.map(record).collect::<Result<_, _>>()?;
             let result = simulate(&Simulation {
                 catalogue: &catalogue,
@@ -76,20 +95,28 @@ impl Deal {
         Ok(Money(billed.iter().map(|bill| bill.total.0).sum()))
     }
 
-    /// A daily sum, unless its prices need a gauge or single records.
+    fn delayed(&self, document: &Value) -> Value {
+        match document {
+            Value::Object(fields) => fields.iter().map(|(key, value)| (key.clone(), self.delayed(value))).collect(),
+            Value::Array(entries) => entries.iter().map(|entry| self.delayed(entry)).collect(),
+            other => read(other).map_or_else(|_| other.clone(), |day: Date| json!(day + self.delay.days())),
+        }
+    }
+
+    /// A sum, unless its prices need a gauge or single records.
     fn meter(&self, id: &str) -> Value {
         let prices = || self.prices.iter().chain(self.plans.iter().flat_map(|plan| list(plan, "prices")));
         let has = |key: &str| prices().any(|price| price["id"] == id && !price[key].is_null());
         let kind = match (has("prorate"), has("records")) {
             (true, _) => json!({ "aggregation": "time_weighted", "level": { "carry": true } }),
             (_, true) => json!({ "keep_records": true }),
-            _ => json!({ "bucket": "day" }),
+            _ => json!({}),
         };
         merged(&kind, json!({ "id": id, "service": id, "usage_type": id }))
     }
 
     pub fn has_days(&self) -> bool {
-        SKUS.iter().all(|sku| self.meter(sku)["bucket"] == "day")
+        SKUS.iter().map(|sku| self.meter(sku)).all(|meter| meter["level"].is_null() && meter["keep_records"].is_null())
     }
 
     /// A day after the first month. Beside a meter without days, terms change only with the month.
@@ -275,13 +302,14 @@ impl fmt::Display for Deal {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut documents = self.prices.iter().chain(&self.plans).chain(&self.subscription).chain(&self.clauses);
         documents.try_for_each(|document| writeln!(out, "  {document}"))?;
+        writeln!(out, "  delay {}, two payers {}, shared {}", self.delay, self.has_two_payers, self.is_shared)?;
         self.usage
             .iter()
             .try_for_each(|Usage { account, sku, day, quantity }| write!(out, " {account}/{sku}/{day}={quantity}"))
     }
 }
 
-fn record((id, usage): (usize, &Usage)) -> Result<UsageRecord, String> {
+fn record((id, usage): (usize, Usage)) -> Result<UsageRecord, String> {
     read(&json!({
         "id": id.to_string(), "account": usage.account, "service": usage.sku, "usage_type": usage.sku,
         "quantity": usage.quantity.to_string(), "start": format!("{}T12:00:00Z", usage.day),

@@ -7,7 +7,7 @@ use reckoner_model::draw::words::{chance, one};
 use reckoner_model::model::series::list;
 use serde_json::{Value, json};
 
-use crate::deal::{Deal, MONTHS, SKUS, START, Usage, merged};
+use crate::deal::{Deal, MONTHS, SKUS, START, Usage, cycle, merged};
 
 pub fn deal(rng: &mut SmallRng) -> Deal {
     let mut prices = Vec::from(SKUS.map(|sku| price(rng, sku)));
@@ -50,7 +50,25 @@ pub fn deal(rng: &mut SmallRng) -> Deal {
         day: START + rng.random_range(0..MONTHS).months() + rng.random_range(0..28).days(),
         quantity: *one(rng, &[0, 1, 10, 10]) * rng.random_range(1..300),
     });
-    Deal { prices, plans, subscription, clauses, usage: usage.collect() }
+    let usage = usage.collect();
+    if chance(rng, 20) {
+        clauses.extend(wallet(rng));
+    }
+    let (delay, has_two_payers, is_shared) = (*one(rng, &[0, 0, 10, 24]), chance(rng, 25), chance(rng, 25));
+    Deal { prices, plans, subscription, clauses, usage, delay, has_two_payers, is_shared }
+}
+
+/// A wallet as top-ups leave it. Each lot has one top-up.
+fn wallet(rng: &mut SmallRng) -> Vec<Value> {
+    let terms =
+        json!({ "id": "prepaid", "mechanism": "prepayment", "amount": "0", "purchase": true, "usage_only": true });
+    let lots = (0..rng.random_range(1..4)).map(|number| {
+        let bought = START + rng.random_range(0..MONTHS).months();
+        let expiry = bought + rng.random_range(1..3).months() + one(rng, &[0, 9, 19]).days();
+        let id = format!("prepaid~{number}");
+        merged(&terms, json!({ "id": id, "wallet": "prepaid", "effective": cycle(bought), "until": expiry }))
+    });
+    lots.chain([terms.clone()]).collect()
 }
 
 fn some(rng: &mut SmallRng, entry: Value) -> Vec<Value> {

@@ -3,7 +3,7 @@
 use rand::seq::IteratorRandom as _;
 use serde_json::json;
 
-use crate::deal::merged;
+use crate::deal::{Deal, is_of, merged};
 use crate::{Total, check};
 
 #[test]
@@ -42,4 +42,21 @@ fn a_dated_list_price_with_the_same_rates() {
         twin.prices[0]["changes"] = json!([{ "from": deal.some_day(rng), key: deal.prices[0][key] }]);
         Some([deal, twin])
     });
+}
+
+#[test]
+fn lots_in_another_order() {
+    check(Total::Equal, |deal, _| {
+        let (lots, mut clauses): (Vec<_>, Vec<_>) =
+            deal.clauses.iter().cloned().partition(|lot| lot["wallet"].is_string());
+        // Prepayments with the same dates pay in the order of the file.
+        clauses.retain(|clause| !is_of(clause, &["prepayment"]) || clause["id"] == "prepaid");
+        let with = |lots: Vec<_>| Deal { clauses: [clauses.clone(), lots].concat(), ..deal.clone() };
+        (lots.len() > 1).then(|| [with(lots.clone()), with(lots.into_iter().rev().collect())])
+    });
+}
+
+#[test]
+fn the_same_clauses_in_a_shared_contract() {
+    check(Total::Equal, |deal, _| Some([Deal { is_shared: !deal.is_shared, ..deal.clone() }, deal]));
 }

@@ -177,7 +177,13 @@ impl Customer {
     pub fn top_up(&mut self, amount: &str) -> Money {
         self.run(self.cycle(), Cause::Purchases);
         let (id, before) = (self.record(format!("top-up of {amount}")), self.total());
-        self.amend(&GrantRequest::TopUp { id, prepayment: None, amount: amount.parse().unwrap(), is_automatic: false });
+        self.amend(&GrantRequest::TopUp {
+            id,
+            prepayment: None,
+            amount: amount.parse().unwrap(),
+            is_automatic: false,
+            expires_after: None,
+        });
         self.run(self.cycle(), Cause::Purchases);
         Money(self.total().0 - before.0)
     }
@@ -240,7 +246,16 @@ impl Customer {
     pub fn credit(&mut self, number: usize, amount: &str, service: Option<&str>) -> Money {
         let reference = self.record(format!("credit note of {amount} for {service:?} on {number}"));
         let (amount, reason, service) = (amount.parse().unwrap(), "goodwill".to_owned(), service.map(str::to_owned));
-        let refund = Refund { payer: root(), number: number as u64, amount, reason, reference, line: None, service };
+        let refund = Refund {
+            payer: root(),
+            number: number as u64,
+            amount,
+            reason,
+            reference,
+            line: None,
+            service,
+            unspent: Vec::new(),
+        };
         -self.run(self.documents[number - 1].cycle, Cause::Refund(refund))
     }
 

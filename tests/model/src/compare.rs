@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::billing::body::bill::{BillBody, Line as EngineLine, Source, postings};
+use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::usage::series::SeriesKey;
 
 use crate::model::bill::Bills;
@@ -120,6 +121,7 @@ impl ComparedBills {
         }
         // The value of prepayments is checked in the journal, and rounding by the sums of whole years.
         let mut posted = postings(bills);
+        posted.retain(|posting| posting.balance.kind != BalanceKind::Expiry);
         posted.retain(|own| !own.balance.is_valuation() && !own.balance.is_rounding() && !own.balance.is_explanation());
         shown.postings = posted.iter().map(|own| (own.balance.to_string(), exact(&own.amount.to_string()))).collect();
         shown.sorted()

@@ -60,6 +60,7 @@ impl Journal {
             reference,
             line: None,
             service: None,
+            unspent: Vec::new(),
         };
         self.book(
             refund_under(bill.machine, bill, &Vec::from_iter(others), &self.balances, &asked).unwrap().as_slice(),

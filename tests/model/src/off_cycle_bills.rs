@@ -170,6 +170,7 @@ impl DifferentialTest {
             reference: format!("r-{}", self.refunds.len()),
             line: None,
             service: None,
+            unspent: Vec::new(),
         };
         let run =
             Command::StartBillingRun { root: id.clone(), cycle: cycle_id(cycle), cause: Cause::Refund(asked.clone()) };

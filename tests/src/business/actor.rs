@@ -6,7 +6,7 @@ use super::billing::BillingClerk;
 use super::changes;
 use super::keyed_calls;
 use super::terms::Terms;
-use super::wallet::Wallet;
+use super::wallet::{Wallet, spend_and_refund};
 use crate::world::World;
 
 /// The name of its machine.
@@ -30,6 +30,7 @@ async fn run(world: &World) -> turmoil::Result {
     let mut history: Vec<Terms> = Vec::new();
     changes::set_up(&client, CYCLES[0].parse()?).await?;
     let mut wallet = Wallet::open(&client, CYCLES[0].parse()?).await?;
+    spend_and_refund(world, &mut random).await?;
     for cycle in CYCLES {
         wallet.top_up(world, &mut random).await?;
         let terms = Terms::draw(cycle.parse()?, history.last(), &mut random);

@@ -91,6 +91,14 @@ fn print_balances(rows: Vec<AllowanceRow>, out: &Out) {
     if rows.is_empty() {
         return out.say("no balances");
     }
+    let lots = rows.iter().filter(|row| row.lots.iter().any(|lot| lot.expires_on.is_some())).flat_map(|row| {
+        row.lots.iter().map(|lot| {
+            let end = lot.expires_on.as_ref().map_or("never expires".to_owned(), |day| format!("expires on {day}"));
+            format!("lot {}: {} of {} {} left, {end}", lot.id, lot.left, lot.granted, row.unit)
+        })
+    });
+    let lots = Vec::from_iter(lots);
     let cells = |row: AllowanceRow| vec![row.kind, row.id, row.granted, row.left.unwrap_or_default(), row.unit];
     out.table(&["kind", "id", "granted", "remaining", "unit"], &[2, 3], rows.into_iter().map(cells).collect());
+    lots.iter().for_each(|lot| out.line(lot));
 }

@@ -58,6 +58,9 @@ pub enum GrantCommand {
         /// Require a card, and do not wait for its payment. A payer with a card always pays first
         #[arg(long)]
         after_payment: bool,
+        /// Time after which the top-up expires, such as '12 months', '90 days' or never. Defaults to the catalogue's
+        #[arg(long, value_name = "TIME")]
+        expires_after: Option<String>,
     },
     /// Make a customer's prepayment top itself up whenever its balance is low
     AutoTopUp {
@@ -78,6 +81,9 @@ pub enum GrantCommand {
         /// Require a card. A payer with a card always pays for each top-up first
         #[arg(long, conflicts_with = "stop")]
         after_payment: bool,
+        /// Time after which each top-up expires, such as '12 months', '90 days' or never. Defaults to the catalogue's
+        #[arg(long, value_name = "TIME", conflicts_with = "stop")]
+        expires_after: Option<String>,
     },
     /// End a credit or a coupon
     EndGrant {
@@ -137,8 +143,15 @@ pub async fn run(command: GrantCommand, globals: &Globals, out: &Out) -> Result<
         GrantCommand::EndGrant { customer, id, until } => {
             ("ended grant", client.end_grant(EndGrantRequest { customer, id, until: field(until) }).await?)
         }
-        GrantCommand::TopUp { target: PrepaymentArguments { customer, prepayment }, id, amount, after_payment } => {
-            let request = TopUpRequest { customer, id, amount, prepayment: field(prepayment), after_payment };
+        GrantCommand::TopUp {
+            target: PrepaymentArguments { customer, prepayment },
+            id,
+            amount,
+            after_payment,
+            expires_after,
+        } => {
+            let [prepayment, expires_after] = [prepayment, expires_after].map(field);
+            let request = TopUpRequest { customer, id, amount, prepayment, after_payment, expires_after };
             ("topped up prepayment", client.top_up(request).await?)
         }
         GrantCommand::AutoTopUp { target: PrepaymentArguments { customer, prepayment }, stop: true, .. } => {
@@ -151,10 +164,12 @@ pub async fn run(command: GrantCommand, globals: &Globals, out: &Out) -> Result<
             below,
             limit,
             after_payment,
+            expires_after,
             ..
         } => {
-            let [amount, below, prepayment] = [amount, below, prepayment].map(field);
-            let request = SetAutoTopUpRequest { customer, amount, below, limit, prepayment, after_payment };
+            let [amount, below, prepayment, expires_after] = [amount, below, prepayment, expires_after].map(field);
+            let request =
+                SetAutoTopUpRequest { customer, amount, below, limit, prepayment, after_payment, expires_after };
             ("set automatic top-ups of prepayment", client.set_auto_top_up(request).await?)
         }
     };

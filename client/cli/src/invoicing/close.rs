@@ -105,8 +105,8 @@ pub struct RefundArguments {
     /// Number of the bill to credit, such as acme-0001
     #[arg(long, value_name = "NUMBER")]
     pub bill: String,
-    /// Amount to credit, with tax and in the bill's currency. It is capped at the part that has not been credited yet.
-    /// With --line or --service it defaults to all of that part
+    /// Amount to credit, with tax and in the bill's currency. It is capped at the part that has not been credited yet,
+    /// and for a top-up at its unspent part. With --line or --service it defaults to all of that part
     #[arg(long, value_name = "DECIMAL", required = false, required_unless_present_any = ["line", "service"])]
     #[arg(default_value_if("service", ArgPredicate::IsPresent, WHOLE_CHARGE))]
     #[arg(default_value_if("line", ArgPredicate::IsPresent, WHOLE_CHARGE))]
@@ -131,8 +131,10 @@ struct RefundReport {
     customer: String,
     bill: String,
     state: String,
-    /// The document; none where nothing of the bill is left.
+    /// The documents; none where nothing of the bill is left.
     bills: Vec<SummaryRow>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    returned_to_prepayment: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -281,9 +283,14 @@ pub async fn refund(arguments: &RefundArguments, client: &Client, out: &Out) -> 
             bill: bill.clone(),
             state: reply.state.clone(),
             bills,
+            returned_to_prepayment: reply.returned_to_prepayment.clone(),
         });
     } else if !reply.bills.is_empty() {
         show_summaries(&reply.bills, out);
+    }
+    if let Some(returned) = reply.returned_to_prepayment.as_ref().filter(|_| reply.state == "issued") {
+        out.say(&format!("{returned} of {credited} went back to the prepayment that had paid it"));
+        return Ok(Exit::Ok);
     }
     match (reply.state.as_str(), reply.bills.first()) {
         ("issued", Some(made)) => {

@@ -15,7 +15,7 @@ use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::id::WaveName;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::contract::balance::BalanceKey;
+use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 use reckoner_shard::machine::encoding::wire_state::Archive;
 use serde_json::json;
 
@@ -128,7 +128,7 @@ fn comparable(balances: BTreeMap<BalanceKey, Money>) -> Amounts {
     let mut amounts = Amounts::new();
     let is_memo =
         |key: &BalanceKey| key.is_valuation() || key.is_rounding() || key.is_explanation() || key.is_follower();
-    for (key, amount) in balances.into_iter().filter(|(key, _)| !is_memo(key)) {
+    for (key, amount) in balances.into_iter().filter(|(key, _)| !is_memo(key) && key.kind != BalanceKind::Expiry) {
         let until = key.period.map_or_else(String::new, |own| format!(" until {}", own.until.date()));
         let name = match (key.paid(), &key.payer) {
             (Some((charge, _)), Some(payer)) => format!("paid by {payer} for {charge}"),

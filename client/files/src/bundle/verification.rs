@@ -273,6 +273,7 @@ fn refunded_again(
         reference: refunded.reference.to_string(),
         line: None,
         service: None,
+        unspent: refunded.unspent.clone(),
     };
     let others: Vec<BillBody> =
         before.iter().filter(|own| codec::body_hash(&codec::encode(own)) != refunded.body).cloned().collect();

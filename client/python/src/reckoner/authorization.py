@@ -19,7 +19,10 @@ Event = dict[str, Any]
 
 
 class Denied(Exception):
-    """The usage is not allowed. `reason` is "cap", "feature", "unpriced", "dunning" or "ended"."""
+    """The usage is not allowed. `reason` is "cap", "feature", "unpriced", "dunning" or "ended".
+
+    `decision.resets` is the time at which a cap starts again.
+    """
 
     def __init__(self, decision: AuthorizeReply) -> None:
         super().__init__(decision)

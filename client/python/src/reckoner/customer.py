@@ -267,11 +267,22 @@ class Customer:
         return self._api.amendments_end_grant(self.id, id_of(id), until=until)
 
     def top_up(
-        self, amount: Number, *, id: GrantId, prepayment: str | None = None, after_payment: bool = False
+        self,
+        amount: Number,
+        *,
+        id: GrantId,
+        prepayment: str | None = None,
+        after_payment: bool = False,
+        expires_after: str | None = None,
     ) -> GrantReply:
-        """Add to the customer's prepayment or sell it a first one, once for each `id`."""
+        """Sell prepaid credit, once for each `id`. `expires_after` is a time such as "12 months" or "90 days"."""
         return self._api.amendments_top_up(
-            self.id, id=id_of(id), amount=decimal_of(amount), prepayment=prepayment, after_payment=after_payment or None
+            self.id,
+            id=id_of(id),
+            amount=decimal_of(amount),
+            prepayment=prepayment,
+            after_payment=after_payment or None,
+            expires_after=expires_after,
         )
 
     def set_auto_top_up(
@@ -282,6 +293,7 @@ class Customer:
         limit: int | None = None,
         prepayment: str | None = None,
         after_payment: bool = False,
+        expires_after: str | None = None,
     ) -> GrantReply:
         """Buy `amount` whenever the prepaid balance is `below` a threshold, at most `limit` times (5) in a cycle."""
         return self._api.amendments_set_auto_top_up(
@@ -291,6 +303,7 @@ class Customer:
             limit=limit,
             prepayment=prepayment,
             after_payment=after_payment or None,
+            expires_after=expires_after,
         )
 
     def stop_auto_top_up(self, *, prepayment: str | None = None) -> GrantReply:

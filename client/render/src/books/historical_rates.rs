@@ -6,7 +6,7 @@ use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::base::wide::Rounding;
+use reckoner_shard::base::wide::{Rounding, multiply_divide};
 use reckoner_shard::billing::body::bill::{LineKind, Source};
 
 use super::exchange::{Conversion, RateSource};
@@ -14,7 +14,7 @@ use super::lots::{Lot, LotChanges};
 use super::pieces::{FeePeriod, Piece, pieces, spread};
 use super::revenue::is_income;
 use crate::export::journal::BillPostings;
-use crate::export::prepayments::{by_service, values};
+use crate::export::prepayments::{breakage, by_service, values};
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::{SumKind, sum_of, voided_bill};
 
@@ -199,6 +199,17 @@ impl Reversals<'_> {
                 let difference = Money(moved.value(original, conversion)?.0 - at_own_rate(*change)?);
                 rounding += at_own_rate(*change)?;
                 credit(SumKind::Prepaid, difference);
+                let of_clause =
+                    breakage(&invoice.body).filter(|((id, currency), ..)| (id, *currency) == (clause, original));
+                let expired: i128 = of_clause.map(|(_, value, _)| value.0).sum();
+                let share = (!change.is_zero()).then(|| {
+                    multiply_divide(difference.0, expired * change.0.signum(), change.0.abs(), Rounding::HalfUp)
+                });
+                let share = share
+                    .flatten()
+                    .and_then(|share| Money(share).round(conversion.currency.minor_unit() as i32, Rounding::HalfUp));
+                credit(SumKind::Breakage, share.unwrap_or_default());
+                let difference = Money(difference.0 + share.unwrap_or_default().0);
                 let bill = voided_bill(invoice).unwrap_or(invoice);
                 let draws = bill.body.lines.iter().filter(|line| {
                     let is_of_clause =

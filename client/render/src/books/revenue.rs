@@ -9,10 +9,11 @@ use reckoner_shard::base::time::{CycleId, DAY, Period, Timestamp};
 use reckoner_shard::base::wide::{Rounding, multiply_divide};
 use reckoner_shard::billing::body::bill::Source;
 use reckoner_shard::billing::invoicing::kind::Kind;
-use reckoner_shard::books::revenue::FeeTime;
+use reckoner_shard::books::revenue::{BREAKAGE_SERVICE, FeeTime};
 
 use super::pieces::{Piece, fee_times, pieces, spread};
 use crate::export::journal::{BillPostings, bill_postings};
+use crate::export::prepayments::breakage;
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::{SumKind, voided_bill};
 
@@ -54,6 +55,10 @@ pub(super) fn shares_of<'i>(invoice: &'i Invoice, postings: &BillPostings) -> Re
     for ((kind, month, service), amount) in exact {
         let amount = Money(amount).round(currency.minor_unit() as i32, Rounding::HalfUp).unwrap_or_default();
         shares.push(RevenueShare { kind, service, month, amount, currency });
+    }
+
+    for ((_, currency), amount, month) in breakage(&invoice.body).filter(|_| voided.is_none()) {
+        shares.push(RevenueShare { kind: SumKind::Breakage, service: BREAKAGE_SERVICE, month, amount, currency });
     }
 
     // An account's earliest share takes the rest: cents, and the difference to the purchase value of a prepayment.

@@ -120,6 +120,7 @@ pub(crate) fn account_name(kind: &SumKind, is_first_machine: bool) -> String {
         SumKind::Tax(name, share) => format!("Liabilities:Tax:{}", component(&format!("{name} {}", share.percent()))),
         SumKind::Prepayment | SumKind::Prepaid => "Liabilities:Prepayments".to_owned(),
         SumKind::Credits => "Income:Credits".to_owned(),
+        SumKind::Breakage => "Income:Breakage".to_owned(),
         SumKind::Refund | SumKind::AlreadyRefunded => "Income:Refunds".to_owned(),
         SumKind::Rounding => "Income:Rounding".to_owned(),
     }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use reckoner_sdk::error::Error;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::{Money, SCALE};
+use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::base::wide::{Rounding, power_of_ten};
 use reckoner_shard::billing::body::bill::{BillBody, Line, LineKind, Source};
 use reckoner_shard::billing::rating::attribute::prorata;
@@ -45,7 +46,7 @@ pub fn revalue(invoice: &Invoice, credits: &mut Credits) -> Result<(), Error> {
     if valued.is_empty() {
         return Ok(());
     }
-    let values = values(invoice);
+    let (values, expired) = (values(invoice), Vec::from_iter(breakage(&invoice.body)));
     for kind in [SumKind::Prepayment, SumKind::Prepaid] {
         let mut by_clause: BTreeMap<&str, Vec<&Line>> = BTreeMap::new();
         for line in &body.lines {
@@ -72,6 +73,11 @@ pub fn revalue(invoice: &Invoice, credits: &mut Credits) -> Result<(), Error> {
         let mut differences = faces;
         for (_, (clause, currency), value) in values.iter().filter(|(own, ..)| *own == kind) {
             differences.entry((clause, *currency)).or_default().0 -= value.0;
+        }
+        for ((clause, currency), value, _) in expired.iter().filter(|_| kind == SumKind::Prepaid) {
+            differences.entry((clause, *currency)).or_default().0 -= value.0;
+            credits.entry((*currency, SumKind::Prepaid)).or_default().0 -= value.0;
+            credits.entry((*currency, SumKind::Breakage)).or_default().0 += value.0;
         }
         for ((clause, currency), difference) in differences {
             credits.entry((currency, kind.clone())).or_default().0 -= difference.0;
@@ -118,6 +124,13 @@ pub fn values(invoice: &Invoice) -> Vec<(SumKind, (String, Currency), Money)> {
         }
     }
     values
+}
+
+/// The changes of the breakage by clause and currency, each with the month of its prepayment's last day.
+pub fn breakage(body: &BillBody) -> impl Iterator<Item = ((String, Currency), Money, CycleId)> {
+    body.balances.iter().filter(|posting| posting.key.kind == BalanceKind::Breakage).filter_map(|posting| {
+        Some((posting.key.valued()?, posting.change, Timestamp(posting.key.period?.from.0 - 1).cycle()))
+    })
 }
 
 /// Divides an amount among the services of some lines, in whole minor units. A credit note has no such lines.

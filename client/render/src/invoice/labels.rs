@@ -100,7 +100,7 @@ pub fn sum_name(invoice: &Invoice, sum: &Sum) -> String {
         SumKind::Refund => invoice.describe_refund(),
         SumKind::Prepayment => word("Prepayment"),
         SumKind::Credits => word("Credits"),
-        SumKind::Prepaid => word("Prepaid"),
+        SumKind::Prepaid | SumKind::Breakage => word("Prepaid"),
         SumKind::AlreadyRefunded => word("Already refunded"),
         SumKind::Rounding => word("Rounding"),
     }

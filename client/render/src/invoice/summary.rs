@@ -24,6 +24,8 @@ pub enum SumKind {
     Credits,
     /// or drawn on.
     Prepaid,
+    /// The unspent value of an expired prepayment. Only the journal has it.
+    Breakage,
     /// All of a refund but its taxes.
     Refund,
     /// What refunds have paid back before of a cycle that costs less by now.

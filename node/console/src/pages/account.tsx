@@ -214,6 +214,13 @@ export function Allowances({ of }: { of?: Schemas["AllowanceReply"] }) {
                 {ALLOWANCE_KINDS[own.kind] ?? labelOf(own.kind)}{" "}
                 {own.id !== "prepaid" && <span class="quiet">{own.id}</span>}
                 {own.left && <Bar share={Number(own.left) / Number(own.granted)} />}
+                {own.lots?.some((lot) => lot.expires_on) &&
+                  own.lots.map((lot) => (
+                    <div class="quiet" key={lot.id}>
+                      {shown(own, lot.left)} {own.unit} {lot.expires_on ? "expire on " : "do not expire"}
+                      <Day of={lot.expires_on ?? ""} />
+                    </div>
+                  ))}
               </>
             ),
           },

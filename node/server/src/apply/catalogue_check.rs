@@ -15,6 +15,7 @@ use reckoner_shard::pricing::catalogue::{Catalogue, Meter};
 use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::pricing::document_pool::PoolPeriod;
 use reckoner_shard::pricing::document_price::PriceDocument;
+use reckoner_shard::pricing::entitlements::document::CapPeriod;
 
 use super::catalogue_versions::{CatalogueVersions, NewVersion};
 use super::checking::{PROBLEMS_MAX, on_worker, unknown};
@@ -45,6 +46,10 @@ pub(super) async fn check(
     if document.prices.iter().any(changes_pool) && !upgrade::is_supported(context, Feature::DayLogs).await {
         let why = "`changes` of a price with a `pool.period` need every node to run this release".to_owned();
         return Ok((None, vec![unknown("prices", why, "finish the upgrade and try again")]));
+    }
+    if has_wallet_terms(document) && !upgrade::is_supported(context, Feature::Wallets).await {
+        let why = "`prepaid_expires_after` and daily caps need every node to run this release".to_owned();
+        return Ok((None, vec![unknown("name", why, "finish the upgrade and try again")]));
     }
     let (copy, replaced) = (document.clone(), base.clone());
     let compile = move || {
@@ -156,4 +161,12 @@ async fn check_left_behind(context: &Arc<Context>, document: &CatalogueDocument)
         )
     };
     Ok(missing.take(PROBLEMS_MAX).map(problem).collect())
+}
+
+/// Whether it has a term that machine version 3 cannot read.
+fn has_wallet_terms(document: &CatalogueDocument) -> bool {
+    let mut shared_caps = document.shared.iter().filter_map(|terms| terms.fields.get("caps")?.as_array()).flatten();
+    document.sign_up.prepaid_expires_after.is_some()
+        || document.plans.iter().flat_map(|plan| &plan.caps).any(|cap| cap.period == CapPeriod::Day)
+        || shared_caps.any(|cap| cap.get("period").is_some())
 }

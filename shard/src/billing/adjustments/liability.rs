@@ -2,11 +2,13 @@
 //!
 //! The purchases of one cycle are a lot. Its value is its price without tax, in the currency of its bill. Draws use the
 //! oldest lot first, and the liability is the value of the amount that can still be spent. Each document posts its
-//! change of the liability, so that reaches exactly zero when the prepayment is used up or refunded.
+//! change of the liability, so that reaches exactly zero when the prepayment is used up or refunded. After its
+//! expiry, that value is breakage instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::expiry::recorded;
 use crate::base::id::Currency;
 use crate::base::money::{Money, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
@@ -14,7 +16,8 @@ use crate::billing::body::bill::{BalanceChange, BillBody, Line, LineKind, Source
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::invoicing::cycle::post;
 use crate::contract::balance::BalanceKind::{
-    self, Forfeited, Liability, LotAmount, LotRefunded, LotValue, Prepayment, Purchase, Refunded, RefundedUse,
+    self, Breakage, Expiry, Forfeited, Liability, LotAmount, LotRefunded, LotValue, Prepayment, Purchase, Refunded,
+    RefundedUse,
 };
 use crate::contract::balance::{BalanceKey, escaped};
 use crate::contract::currency::Exchange;
@@ -29,7 +32,8 @@ pub(in crate::billing) fn with_liabilities(
     mut bills: Vec<BillBody>,
     voided: &[BillBody],
 ) -> Result<Vec<BillBody>, FoldError> {
-    let is_relevant = |own: &BalanceChange| matches!(own.key.kind, Prepayment | Purchase) || own.key.is_valuation();
+    let is_relevant =
+        |own: &BalanceChange| matches!(own.key.kind, Prepayment | Purchase | Expiry) || own.key.is_valuation();
     if bills.iter().chain(voided).flat_map(|bill| &bill.balances).any(is_relevant) {
         bills.iter_mut().for_each(|bill| bill.balances.retain(|own| !own.key.is_valuation()));
         let overflow = || FoldError::Overflow { what: "the value of a prepayment".to_owned() };
@@ -50,16 +54,21 @@ pub(in crate::billing) fn post_liabilities(
     let current = documents.iter().chain(voided).filter(|body| body.rules().posts_liabilities);
     let clauses: BTreeSet<Arc<str>> = current.flat_map(changed_prepayments).cloned().collect();
     let mut posted = Balances::new();
-    for (key, amount) in others.iter().copied().chain([before]).flatten().filter(|(key, _)| key.period.is_none()) {
+    for (key, amount) in others.iter().copied().chain([before]).flatten().filter(|(key, _)| is_lasting(key)) {
         post(&mut posted, key, *amount);
     }
     clauses.iter().try_for_each(|clause| Valuation { clause, before, posted: &mut posted }.add_to(documents, voided))
 }
 
-/// The prepayments that a document sells, draws on or refunds.
+/// The prepayments that a document sells, draws on, refunds or lets expire.
 fn changed_prepayments(body: &BillBody) -> impl Iterator<Item = &Arc<str>> {
-    let keys = body.balances.iter().map(|own| &own.key).filter(|key| key.period.is_none());
-    keys.filter(|key| matches!(key.kind, Prepayment | Purchase | Refunded | RefundedUse)).map(|key| &key.of)
+    let keys = body.balances.iter().map(|own| &own.key).filter(|key| is_lasting(key));
+    keys.filter(|key| matches!(key.kind, Prepayment | Purchase | Refunded | RefundedUse | Expiry)).map(|key| &key.of)
+}
+
+/// Other balances with a period belong to fees and contract years.
+fn is_lasting(key: &BalanceKey) -> bool {
+    key.period.is_none() || matches!(key.kind, Expiry | Breakage)
 }
 
 /// The valuation of one prepayment. Its methods return `None` on overflow.
@@ -99,6 +108,9 @@ impl Valuation<'_> {
     /// Posts the purchase or the refund of a document to the lot of its cycle.
     fn post_lot(&mut self, body: &mut BillBody) -> Option<()> {
         let [bought, refunded, ..] = [Purchase, Refunded, RefundedUse, Forfeited].map(|kind| self.count(body, kind));
+        let expiries =
+            body.balances.iter().filter(|posting| posting.key.kind == Expiry && *posting.key.of == *self.clause);
+        expiries.for_each(|posting| post(self.posted, &posting.key, posting.change));
         let value = if bought.is_zero() { Money::ZERO } else { purchase_value(body, self.clause)? };
         let liability = self.liability(body.currency);
         let lot = |kind| BalanceKey::new(kind, &format!("{}/{}", liability.of, body.cycle));
@@ -120,7 +132,12 @@ impl Valuation<'_> {
 
     fn liability_changes(&self) -> Option<Balances> {
         let mut changes = self.unspent_value()?;
-        self.balances_of(Liability).for_each(|(key, amount)| post(&mut changes, key, -*amount));
+        if let Some((expiry, _)) = recorded(self.posted, self.clause) {
+            let breakage = |(key, value)| (BalanceKey { kind: Breakage, period: expiry.period, ..key }, value);
+            changes = changes.into_iter().map(breakage).collect();
+        }
+        let posted = self.balances_of(Liability).chain(self.balances_of(Breakage));
+        posted.for_each(|(key, amount)| post(&mut changes, key, -*amount));
         changes.retain(|_, change| !change.is_zero());
         Some(changes)
     }

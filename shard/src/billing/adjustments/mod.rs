@@ -2,6 +2,7 @@
 
 pub(super) mod already_refunded;
 pub(super) mod commission;
+pub(super) mod expiry;
 pub(super) mod funders;
 pub(super) mod liability;
 pub mod paid_terms;

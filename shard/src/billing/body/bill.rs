@@ -170,6 +170,8 @@ pub struct RefundedBill {
     pub reason: Arc<str>,
     /// Names the refund among those of the bill.
     pub reference: Arc<str>,
+    /// The limits of its request for the bill's prepayments.
+    pub unspent: Vec<(ClauseId, Money)>,
 }
 
 /// What a bill adds to a lasting balance, which counts what was used so far: of a credit, a prepayment, a

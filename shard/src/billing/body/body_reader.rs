@@ -103,6 +103,9 @@ impl Reader<'_> {
                 left: Money(narrow(&own.left)),
                 reason: self.string(own.reason)?.into(),
                 reference: self.string(own.reference)?.into(),
+                unspent: Result::from_iter(own.unspent.iter().map(|unspent| {
+                    self.id(unspent.clause, ClauseId::new).map(|clause| (clause, Money(narrow(&unspent.amount))))
+                }))?,
             }),
             None => None,
         };

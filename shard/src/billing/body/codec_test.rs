@@ -107,7 +107,15 @@ fn the_encoder_writes_every_field_as_the_messages_do() {
     body.unpriced.push(UnpricedUsage { series, meter, counted, reason });
     body.balances.push(BalanceChange { key: of("credit/promo"), before: Money::ZERO, change: large });
     let (reason, reference) = ("why".into(), "r".into());
-    body.refund = Some(RefundedBill { number: 1, body: [1; 32], asked: large, left: large, reason, reference });
+    body.refund = Some(RefundedBill {
+        number: 1,
+        body: [1; 32],
+        asked: large,
+        left: large,
+        reason,
+        reference,
+        unspent: vec![("prepaid".parse().unwrap(), large)],
+    });
     body.difference = Some(Difference {
         interim: true,
         earlier: vec![[2; 32]],

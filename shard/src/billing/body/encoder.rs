@@ -156,6 +156,10 @@ impl RareFields<'_> {
                 left: wide(refund.left.0),
                 reason: self.tables.strings.of(&refund.reason),
                 reference: self.tables.strings.of(&refund.reference),
+                unspent: Vec::from_iter(refund.unspent.iter().map(|(clause, amount)| wire::UnspentPrepayment {
+                    clause: self.tables.strings.of(clause.as_str()),
+                    amount: wide(amount.0),
+                })),
             };
             message::encode(body::REFUND, &refund, out);
         }

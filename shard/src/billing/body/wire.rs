@@ -149,6 +149,16 @@ pub struct Refund {
     pub reason: u32,
     #[prost(uint32, tag = "6")]
     pub reference: u32,
+    #[prost(message, repeated, tag = "7")]
+    pub unspent: Vec<UnspentPrepayment>,
+}
+
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct UnspentPrepayment {
+    #[prost(uint32, tag = "1")]
+    pub clause: u32,
+    #[prost(message, required, tag = "2")]
+    pub amount: Wide,
 }
 
 /// The currency that it leads to is the body's.

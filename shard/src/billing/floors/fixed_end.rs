@@ -45,6 +45,11 @@ impl<'a> Terms<'a> {
             if takes == Some(Floors) {
                 narrowest_first(&mut clauses);
             }
+            // The balances of an expired lot are gone, so it would be sold again.
+            clauses.retain(|clause| !clause.is_lot() || clause.is_active(self.cycle, &self.hierarchy.calendar));
+            if stage == Stage::Prepayment {
+                self.sort_prepayments(&mut clauses);
+            }
             clauses.into_iter().try_for_each(|clause| self.apply_clause(stage, clause, drafts, names))?;
             if (stage, takes) == (Stage::Limits, Some(Floors)) {
                 self.restore_minimums(drafts)?;

@@ -1,10 +1,13 @@
-//! Lets a prepayment pay true-ups and shortfalls. Usage comes first, also if it arrives after a shortfall was paid.
+//! Decides which prepayment pays which charges. Usage comes before a shortfall, also if it arrives after that was paid.
 
 use crate::base::money::Money;
+use crate::base::time::Timestamp;
+use crate::billing::body::bill::Source;
 use crate::billing::draft::{Draft, Terms};
-use crate::contract::balance::BalanceKey;
+use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::coverage::Coverage;
-use crate::contract::terms::Clause;
+use crate::contract::invoiced::SettledCharge;
+use crate::contract::terms::{Clause, Mechanism};
 use crate::pricing::order::Stage;
 
 impl Terms<'_> {
@@ -12,8 +15,9 @@ impl Terms<'_> {
     pub(super) fn can_be_prepaid(&self, commitment: &Clause) -> bool {
         let floors = [Coverage::of(commitment)];
         let can_pay = |prepayment: &Clause| {
-            prepayment.scope.names_exactly(commitment.id.as_str())
-                || Coverage::of(prepayment).can_meet(&floors, self.catalogue)
+            !is_usage_only(prepayment)
+                && (prepayment.scope.names_exactly(commitment.id.as_str())
+                    || Coverage::of(prepayment).can_meet(&floors, self.catalogue))
         };
         self.input.rules.settles_floors_together
             && self.contract.clauses_of(Stage::Prepayment, self.cycle).into_iter().any(can_pay)
@@ -31,7 +35,27 @@ impl Terms<'_> {
                 && (!shortfalls || true_up.is_settled_here)
                 && self.covers(clause, (&coverage, &true_up.floors[..1]), draft, *item)
         };
-        (0..draft.net.len()).filter(pays).collect()
+        let is_usage = |item: &usize| {
+            *item < draft.items.len() && draft.charged(*item).all(|line| !matches!(line.source, Source::Fee { .. }))
+        };
+        (0..draft.net.len()).filter(|item| !is_usage_only(clause) || is_usage(item)).filter(pays).collect()
+    }
+
+    /// Puts prepayments in the order in which they pay: by expiry, then by age, then as they are listed.
+    ///
+    /// One that was bought after a bill asked for money follows those that this bill has used up. Otherwise it would
+    /// take over their charges, and they would pay the invoiced ones.
+    pub(super) fn sort_prepayments(&self, clauses: &mut [&Clause]) {
+        clauses.sort_by_cached_key(|clause| {
+            let amount = clause.amount_of(&BalanceKey::new(BalanceKind::Prepayment, clause.id.as_str()));
+            let earlier = self.contract.invoiced.of(clause.id.as_str(), self.cycle).first();
+            let earlier = earlier.filter(|earlier| Some(earlier.topped_up_since) >= amount);
+            let charges = earlier.into_iter().flat_map(|earlier| earlier.invoiced.0.values().flatten());
+            let payable =
+                charges.filter(|(charge, _)| !(is_usage_only(clause) && matches!(charge, SettledCharge::Fee(_))));
+            let invoiced = payable.fold(0, |sum: i128, (_, amount)| sum.saturating_add(amount.0));
+            (invoiced, clause.end(&self.hierarchy.calendar).unwrap_or(Timestamp(i64::MAX)), clause.effective)
+        });
     }
 
     /// The amount that shortfalls of later cycles have drawn, and that this correction may draw instead. Those cycles
@@ -45,4 +69,8 @@ impl Terms<'_> {
         let of_own_amount = Money(self.used_later(balance).0 - topped_up.0);
         self.used_later(&BalanceKey::prepaid_shortfalls(&clause.id)).min(of_own_amount).max(Money::ZERO)
     }
+}
+
+fn is_usage_only(clause: &Clause) -> bool {
+    matches!(&clause.mechanism, Mechanism::Prepayment(prepayment) if prepayment.is_usage_only)
 }

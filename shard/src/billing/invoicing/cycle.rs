@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::envelope::Envelope;
 use super::kind::{Cause, Kind};
+use super::schedule::ScheduleProgress;
 use crate::account::document::{Close, Grace};
 use crate::base::calendar::Calendar;
 use crate::base::hash::Hash;
@@ -13,6 +14,7 @@ use crate::base::id::{AccountId, Currency};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
+use crate::billing::adjustments::expiry::drop_finished;
 use crate::contract::balance::BalanceKey;
 use crate::usage::counter::CYCLES_AHEAD_MAX;
 
@@ -191,21 +193,6 @@ pub struct Late {
     pub due: bool,
 }
 
-/// What was done automatically so far, so that the next leader does nothing twice and leaves nothing out.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ScheduleProgress {
-    /// Of the open cycle: the latest day whose interim bills were made; 0 before the first.
-    pub day: u8,
-    /// The last look for purchases: number of the contract version, and the day since 1970.
-    pub purchases: Option<(u32, i64)>,
-    /// The latest cycle that was searched for shortfalls.
-    pub shortfall: Option<CycleId>,
-    /// The day since 1970 up to which subscription events were raised, if more are to come.
-    pub(crate) events_until: Option<i32>,
-    /// A sign-up or a call has started a subscription, so renewals raise events even on terms that allow a bulk close.
-    pub(crate) reports_renewals: bool,
-}
-
 /// Bytes of a reason that are kept.
 pub const REASON_BYTES_MAX: usize = 500;
 
@@ -330,7 +317,7 @@ impl Cycles {
             cut.chain(off_cycle.flat_map(|own_run| &own_run.postings))
                 .for_each(|own| post(&mut balances, &own.balance, own.amount));
             // The answer must not depend on how many cycles are stored.
-            balances.retain(|key, _| !key.is_over(cycle));
+            drop_finished(&mut balances, cycle);
         }
         balances
     }
@@ -524,8 +511,8 @@ impl Cycles {
     /// contract may bring is checked when it comes, so that their number stops no close.
     pub(in crate::billing) fn post(&mut self, postings: &[Posting]) {
         postings.iter().for_each(|own| post(&mut self.balances, &own.balance, own.amount));
-        let open = self.open;
-        self.balances.retain(|key, amount| !amount.is_zero() && !key.is_over(open));
+        self.balances.retain(|_, amount| !amount.is_zero());
+        drop_finished(&mut self.balances, self.open);
     }
 
     /// Bills with their envelopes: each the next of its payer. They are issued strictly after the cycle's earlier

@@ -10,6 +10,7 @@ use super::cycle::{CarryForward, Cycles, IssuedBill, LadderPostings, OffCycleBil
 use super::kind::Cause;
 use crate::base::hash::Hash;
 use crate::base::time::{CycleId, Timestamp, YEAR};
+use crate::billing::adjustments::expiry::drop_finished;
 
 /// Closed cycles that stay in memory before machine version 4.
 pub const RECENT_CYCLES: usize = 2;
@@ -58,7 +59,7 @@ impl CarryForward {
             post(&mut self.balances, &own.balance, own.amount);
             self.posted_at = self.posted_at.max(Some(at));
         }
-        self.balances.retain(|key, _| !key.is_over(self.until));
+        drop_finished(&mut self.balances, self.until);
     }
 }
 
@@ -121,7 +122,9 @@ impl Cycles {
         let of_bill = |(_, bill): (_, &IssuedBill)| BILL_BYTES + bill.payer.as_str().len();
         let bills: usize = self.bills_of(cycle).chain(self.refunds_of(cycle)).map(of_bill).sum();
         let of_run = |own: &OffCycleBills| match &own.run.cause {
-            Cause::Refund(refund) => 2 * RUN_BYTES + refund.reason.len() + refund.reference.len(),
+            Cause::Refund(refund) => {
+                (2 + refund.unspent.len()) * RUN_BYTES + refund.reason.len() + refund.reference.len()
+            }
             Cause::Void(void) => 2 * RUN_BYTES + void.reason.len() + 10 * void.cancelled.len(),
             Cause::OneOff(one_off) => 2 * RUN_BYTES + one_off.reference.len(),
             _ => RUN_BYTES,

@@ -2,7 +2,7 @@
 //! be lives in `billing_run.rs`; how lines are chosen, in `choose.rs` and `refund.rs`.
 
 use crate::base::hash::Hash;
-use crate::base::id::AccountId;
+use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::{Money, Quantity, Rate};
 use crate::contract::currency::PAYABLE_MAX;
 
@@ -216,6 +216,9 @@ pub struct Refund {
     pub line: Option<u32>,
     /// The service whose charges alone are credited, unless a line is named. From machine version 2 on.
     pub service: Option<String>,
+    /// The most that comes back of each of these prepayments. The node counts the usage that no bill has yet, so a
+    /// repeated request can have other amounts. From machine version 4 on.
+    pub unspent: Vec<(ClauseId, Money)>,
 }
 
 /// The amount of a refund that asks for everything: 10^25, the largest payable.

@@ -14,6 +14,7 @@ pub mod one_off;
 pub(super) mod purchase_rounding;
 mod requests;
 pub(crate) mod run_documents;
+pub mod schedule;
 pub(crate) mod stated_order;
 pub mod unbillable;
 pub(crate) mod undecided_tax;

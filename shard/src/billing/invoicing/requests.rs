@@ -31,7 +31,7 @@ impl Cycles {
         for own_run in self.off_cycle.iter().filter(|own_run| own_run.run.cycle == cycle) {
             match &own_run.run.cause {
                 Cause::Refund(own) if of_bill(own) && own.reference == refund.reference => {
-                    if own == refund {
+                    if *own == (Refund { unspent: own.unspent.clone(), ..refund.clone() }) {
                         return Ok(Some(own_run.run.clone()));
                     }
                     let detail = format!(

@@ -20,10 +20,10 @@ pub fn credit_note(bill: &BillBody, number: u64, reason: &str) -> BillBody {
     }
     note.balances.iter_mut().for_each(|own| own.change = -own.change);
 
-    let (reason, reference) = (reason.into(), "void".into());
+    let (reason, reference, asked, unspent) = (reason.into(), "void".into(), bill.payable, Vec::new());
     BillBody {
         difference: Some(Difference { interim: bill.until.is_some(), earlier: vec![hash], ..Difference::default() }),
-        refund: Some(RefundedBill { number, body: hash, asked: bill.payable, left: Money::ZERO, reason, reference }),
+        refund: Some(RefundedBill { number, body: hash, asked, left: Money::ZERO, reason, reference, unspent }),
         pools: Vec::new(),
         unpriced: Vec::new(),
         total: -bill.total,

@@ -10,7 +10,7 @@ use super::claims::credit_postings;
 use super::credits::{Credits, notes_and_bills};
 use super::fee_key::{FeeName, fee_key, item_key, marked_in_full};
 use super::ledger::OpenItems;
-use super::purchases::{noted, purchases};
+use super::purchases::{limit_of, limit_purchases, noted, purchases};
 use super::selection::chosen_charges;
 use crate::base::money::Money;
 use crate::billing::adjustments::liability::post_liabilities;
@@ -64,7 +64,10 @@ pub(in crate::billing) fn issue(
     gross.retain(|key, _| {
         chosen.as_ref().is_none_or(|items| items.contains(&item_key(key))) && fee.as_ref().is_none_or(|fee| fee == key)
     });
-    let most = if chosen.is_some() || gross.is_empty() { left.min(unit.round(gross.values().sum())) } else { left };
+    let bought = purchases(billed, posted)?;
+    let spent = limit_purchases(&mut gross, (&bought, &items.charges), asked, unit);
+    let is_limited = chosen.is_some() || gross.is_empty() || spent > 0;
+    let most = if is_limited { left.min(unit.round(gross.values().sum())) } else { left };
     let amount = asked.amount.0.min(most);
     let Some(note) = empty_note(machine, billed, asked, (Money(amount), Money(left))) else { return Some(None) };
     let shares = if chosen.is_some() { divide(amount, &gross) } else { allocate(amount, gross, &open, &items) };
@@ -80,7 +83,9 @@ pub(in crate::billing) fn issue(
     let mut credited = credits.applied;
     credited.add(&taken, 1);
     let mut postings = credit_postings(&items.claims, &credited, billed, (&of_cycle, postings_of(&notes)))?;
-    for parts in purchases(billed, posted)?.chunks(2) {
+    for parts in bought.chunks(2) {
+        // Rounding must not return any spent part.
+        let parts = if limit_of(asked, &parts[0].0).is_some() { &parts[..1] } else { parts };
         let charges = items.charges.of_balance(&BalanceKey::new(BalanceKind::Purchase, &parts[0].0.of));
         let net = priced(billed, charges.map(|key| taken.net_of(key)).sum())?;
         postings
@@ -176,6 +181,7 @@ pub(in crate::billing) fn empty_note(
         left: left.checked_sub(amount).filter(|_| amount > Money::ZERO)?,
         reason: Arc::from(asked.reason.as_str()),
         reference: Arc::from(asked.reference.as_str()),
+        unspent: asked.unspent.clone(),
     };
     let (items, pools, lines, unpriced, balances) = Default::default();
     Some(BillBody {

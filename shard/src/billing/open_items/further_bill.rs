@@ -37,7 +37,7 @@ impl ReissuedNote<'_> {
     pub fn issue(self, (bill, number): (&BillBody, u64), open: Money, posted: &Balances) -> Option<BillBody> {
         let (old, amount, payer) = (self.voided.refund.as_ref()?, Money(self.amounts.gross()), bill.payer.clone());
         let (reason, reference) = (old.reason.to_string(), old.reference.to_string());
-        let asked = Refund { payer, number, amount, reason, reference, line: None, service: None };
+        let asked = Refund { payer, number, amount, reason, reference, line: None, service: None, unspent: Vec::new() };
         let note = empty_note(bill.machine, bill, &asked, (amount, open.max(amount)))?;
         finish_note(note, (self.amounts, &self.in_full), self.postings, posted)
     }

@@ -19,3 +19,4 @@ mod limit;
 pub(super) mod purchases;
 pub(super) mod selection;
 mod taxes;
+pub(crate) mod wallet_refund;

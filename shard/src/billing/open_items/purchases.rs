@@ -1,8 +1,11 @@
-//! The postings of a credit note for the purchase of a prepayment.
+//! The limit and the postings of a credit note for the purchase of a prepayment.
 
+use super::amounts::{ByCharge, MinorUnit, scaled};
 use super::balances::Balances;
+use super::charges::Charges;
 use crate::base::money::Money;
 use crate::billing::body::bill::{BalanceChange, BillBody};
+use crate::billing::invoicing::kind::Refund;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 
 /// The postings that note a net amount against open balances, one after the other.
@@ -34,4 +37,30 @@ pub(in crate::billing) fn purchases(billed: &BillBody, posted: &Balances) -> Opt
         open.extend([(unused, left), (used, whole.checked_sub(left)?)]);
     }
     Some(open)
+}
+
+/// The most that a request returns of the prepayment of a balance.
+pub(super) fn limit_of(asked: &Refund, balance: &BalanceKey) -> Option<Money> {
+    asked.unspent.iter().find(|(clause, _)| *clause.as_str() == *balance.of).map(|(_, amount)| *amount)
+}
+
+/// Lowers the open `gross` amounts of purchases to their unspent parts, and returns the sum that it takes off. `bought`
+/// is the result of [`purchases`].
+pub(super) fn limit_purchases(
+    gross: &mut ByCharge,
+    (bought, charges): (&[(BalanceKey, Money)], &Charges),
+    asked: &Refund,
+    unit: MinorUnit,
+) -> i128 {
+    let mut spent = 0;
+    for [(key, unused), (_, used)] in bought.as_chunks().0 {
+        let Some(limit) = limit_of(asked, key) else { continue };
+        let (unspent, whole) = (limit.min(*unused).0.max(0), unused.0 + used.0);
+        for charge in charges.of_balance(&BalanceKey::new(BalanceKind::Purchase, &key.of)).filter(|_| unspent < whole) {
+            let Some(open) = gross.get_mut(charge).filter(|open| **open > 0) else { continue };
+            let most = unit.clean(scaled(*open, unspent, whole)) / unit.0 * unit.0;
+            (spent, *open) = (spent + *open - most, most);
+        }
+    }
+    spent
 }

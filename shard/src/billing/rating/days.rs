@@ -10,6 +10,7 @@ use crate::billing::plans::plan_terms::{PlanTerms, User};
 use crate::contract::terms::Contract;
 use crate::pricing::catalogue::Meter;
 use crate::pricing::document::{Aggregation, Bucket};
+use crate::pricing::document_record::EachRecord;
 use crate::usage::counter::SideCell;
 use crate::usage::day_log::{DAYS, day_number, is_dated, times_of};
 use crate::usage::observation::{Entry, correction_key};
@@ -141,6 +142,34 @@ fn records_by_day<'a>(series: Counter<'a>, records: &'a [Entry], cycle: &Period)
         days: &[],
         ..series
     })
+}
+
+/// The usage before a local midnight, or `None` if there is none after it. Gauges, latest values and distinct counts
+/// stay whole.
+pub(crate) fn counters_before<'a>(input: &FoldInput<'a>, midnight: Timestamp) -> Option<Vec<Counter<'a>>> {
+    let (cycle, mut before, mut has_later) = (input.period(), Vec::new(), false);
+    for counter in without_corrections(input).iter() {
+        let meter = input.catalogue.meter(counter.meter);
+        let is_earlier =
+            |bucket| meter.bucket.start(&cycle, EachRecord::time_of(meter.each_record.as_deref(), bucket)) < midnight;
+        let (count, day) = (before.len(), |(bucket, SideCell { value, records })| Counter {
+            bucket,
+            value,
+            records,
+            days: &[],
+            ..*counter
+        });
+        if meter.keeps_records && meter.bucket.length().is_none() {
+            before.extend(records_by_day(*counter, counter.observations, &cycle));
+        } else if meter.aggregation.rules().is_additive || meter.aggregation == Aggregation::Maximum {
+            before.extend(counter.by_day().map(day));
+        } else {
+            before.push(*counter);
+            continue;
+        }
+        has_later |= before.extract_if(count.., |part| !is_earlier(part.bucket)).count() > 0;
+    }
+    has_later.then_some(before)
 }
 
 /// The counters without the records that only correct others, and without those that were retracted.

@@ -6,7 +6,7 @@ pub mod attribute;
 pub(super) mod charge_part;
 mod convert;
 mod day_order;
-pub(super) mod days;
+pub(crate) mod days;
 pub mod measure;
 pub(super) mod part;
 pub(super) mod precision;

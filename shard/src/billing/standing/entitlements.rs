@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::account::tree::Hierarchy;
 use crate::base::id::AccountId;
-use crate::base::time::{CycleId, DAY, Timestamp};
+use crate::base::time::{CycleId, DAY, Period, Timestamp};
 use crate::billing::plans::plan_terms::User;
 use crate::contract::subscription::{Subscriber, Subscription};
 use crate::contract::terms::Contract;
@@ -29,6 +29,8 @@ pub struct CurrentEntitlements<'a> {
 pub(crate) struct CurrentCap<'a> {
     pub cap: &'a Cap,
     pub subscription: Option<&'a Subscription>,
+    /// The local day of a daily cap.
+    pub day: Option<Period>,
 }
 
 impl<'a> CurrentEntitlements<'a> {
@@ -41,6 +43,8 @@ impl<'a> CurrentEntitlements<'a> {
         let (calendar, period) = (&hierarchy.calendar, hierarchy.calendar.period(cycle));
         let time = calendar.local(now).clamp(period.from, Timestamp(period.until.0 - 1));
         let mut until = Timestamp((time.0.div_euclid(DAY) + 1) * DAY);
+        let today = Period { from: Timestamp(until.0 - DAY), until };
+        let current = |cap: &'a Cap, subscription| CurrentCap { cap, subscription, day: cap.is_daily.then_some(today) };
         let Some(contract) = contract.filter(|contract| contract.is_in_force(cycle)) else {
             return CurrentEntitlements { plans: Vec::new(), caps: Vec::new(), of_contract: None, until };
         };
@@ -58,20 +62,21 @@ impl<'a> CurrentEntitlements<'a> {
         // A paused plan keeps its caps. Otherwise a pause would allow unlimited usage at list prices.
         let of_contract = contract.entitlements.as_deref();
         let negotiated = of_contract.map_or(&[][..], |entitlements| &entitlements.caps);
-        let mut caps = Vec::from_iter(negotiated.iter().map(|cap| CurrentCap { cap, subscription: None }));
+        let mut caps = Vec::from_iter(negotiated.iter().map(|cap| current(cap, None)));
         let idle = idle_plans((contract, catalogue, hierarchy), &plans, time);
         for (subscription, phase) in plans.iter().chain(&idle) {
             let of_plan = phase.plan.entitlements.iter().flat_map(|entitlements| &entitlements.caps);
             let kept = of_plan.filter(|cap| negotiated.iter().all(|other| other.id != cap.id));
-            caps.extend(kept.map(|cap| CurrentCap { cap, subscription: Some(subscription) }));
+            caps.extend(kept.map(|cap| current(cap, Some(*subscription))));
         }
         CurrentEntitlements { plans, caps, of_contract, until }
     }
 
     /// Adds the caps of another moment.
     pub(crate) fn add_caps(&mut self, other: CurrentEntitlements<'a>) {
-        let key =
-            |current: &CurrentCap<'a>| (current.subscription.map(|plan| &plan.id), &current.cap.id, current.cap.limit);
+        let key = |&CurrentCap { cap, subscription, day }: &CurrentCap<'a>| {
+            (subscription.map(|plan| &plan.id), &cap.id, cap.limit, day)
+        };
         let known = BTreeSet::from_iter(self.caps.iter().map(key));
         self.caps.extend(other.caps.into_iter().filter(|current| !known.contains(&key(current))));
     }
@@ -132,6 +137,13 @@ impl CurrentCap<'_> {
         let group = user.group.map_or("", |group| group.as_str());
         self.subscription.is_none_or(|subscription| user.is_covered_by(&subscription.who))
             && self.cap.matches_member(user.account.as_str(), group, user.payer.as_str())
+    }
+
+    /// The instant at which it starts again in a cycle. `None` if only a top-up can make room.
+    pub fn resets(&self, hierarchy: &Hierarchy, cycle: CycleId) -> Option<Timestamp> {
+        let (calendar, cap) = (&hierarchy.calendar, self.cap);
+        let end = self.day.unwrap_or(calendar.period(cycle)).until;
+        (!(cap.is_unfunded && cap.limit.is_zero())).then(|| calendar.instant(end))
     }
 
     /// The smallest part of the hierarchy that its scope or its subscriber selects by.

@@ -150,6 +150,22 @@ pub enum EventKind {
         amount: Money,
         currency: Currency,
     },
+    /// Raised from machine version 4 on.
+    Expiry(Box<ExpiryEvent>),
+}
+
+/// An unspent credit or prepayment has expired, or is about to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ExpiryEvent {
+    pub id: Box<str>,
+    /// The prepayment that it is a lot of, or else its own id.
+    pub wallet: Box<str>,
+    pub expires_on: Day,
+    pub is_warning: bool,
+    /// Usage that arrives later can still lower it.
+    pub amount: Money,
+    pub currency: Currency,
 }
 
 /// A plan subscription has started, renewed, changed or ended.

@@ -45,6 +45,7 @@ pub fn event_types() -> Vec<&'static str> {
         &["usage.unpriced", "dispute.withheld", "sale.billed", "sale.collected", "customer.created", "grant.changed"],
         &["payment.banked"],
         &["subscription.started", "subscription.renewed", "subscription.ended", "bill.changed"],
+        &["credit.expiring", "credit.expired"],
     ]
     .concat()
 }
@@ -86,6 +87,8 @@ impl Event {
             },
             EventKind::SignUp => "customer.created",
             EventKind::Grant { .. } => "grant.changed",
+            EventKind::Expiry(expiry) if expiry.is_warning => "credit.expiring",
+            EventKind::Expiry(_) => "credit.expired",
             EventKind::Signal(_) => "signal.raised",
             EventKind::BankEntry { .. } => "bank.entry",
             EventKind::BankEntryPlaced { .. } => "bank.placed",
@@ -199,6 +202,13 @@ impl Event {
             EventKind::Subscription { id, action, from, .. } => format!("subscription {id}: {action} from {from}"),
             EventKind::PlanSubscription(event) => event.text(),
             EventKind::SignUp => "the customer has signed up".to_owned(),
+            EventKind::Expiry(expiry) => {
+                let (amount, verb) = (
+                    expiry.amount.in_currency(expiry.currency),
+                    if expiry.is_warning { "will expire" } else { "expired" },
+                );
+                format!("{amount} of {} {verb} on {}", expiry.wallet, expiry.expires_on)
+            }
             EventKind::Grant { id, action, amount } => {
                 let amount = amount.map(|(amount, currency)| format!(" of {}", amount.in_currency(currency)));
                 format!("grant {id}: {action}{}", amount.unwrap_or_default())
@@ -267,6 +277,10 @@ impl Event {
             }
             EventKind::Hold { name, until } => json!({ "hold": name, "until": until.map(|day| day.to_string()) }),
             EventKind::SignUp => json!({}),
+            EventKind::Expiry(expiry) => json!({
+                "id": expiry.id, "wallet": expiry.wallet, "expires_on": expiry.expires_on.to_string(),
+                "amount": expiry.amount.digits(expiry.currency), "currency": expiry.currency,
+            }),
             EventKind::Grant { id, action, amount } => json!({
                 "id": id, "action": action, "amount": amount.map(|(amount, currency)| amount.digits(currency)),
                 "currency": amount.map(|(_, currency)| currency),

@@ -1,5 +1,7 @@
 //! Ends grants, and keeps a contract's list of grants short however many calls have added to it.
 
+use std::collections::BTreeMap;
+
 use crate::base::calendar::Calendar;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
@@ -54,26 +56,31 @@ impl Holdings {
 
     /// Adds older top-ups to the previous entry of their prepayment, which leaves every sum as it is.
     fn merge_top_ups(&mut self, open: CycleId) -> Vec<GrantKey> {
-        let (grants, mut keys) = (&mut self.grants, Vec::new());
-        let older = grants.top_ups.len().saturating_sub(RECENT_TOP_UPS);
+        let (older, mut keys) = (self.grants.top_ups.len().saturating_sub(RECENT_TOP_UPS), Vec::new());
         if older <= RECENT_TOP_UPS {
             return keys;
         }
+        let (mut merged, mut positions) = (Vec::<TopUpDocument>::new(), BTreeMap::new());
         let amount = |top_up: &TopUpDocument| top_up.amount.parse::<Money>().unwrap_or_default();
-        for (position, top_up) in std::mem::take(&mut grants.top_ups).into_iter().enumerate() {
+        for (position, top_up) in std::mem::take(&mut self.grants.top_ups).into_iter().enumerate() {
             let is_needed = position >= older
                 || top_up.automatic >= Some(open)
-                || grants.invoiced.iter().any(|entry| entry.top_up.as_ref() == Some(&top_up.id));
-            match grants.top_ups.iter_mut().rfind(|previous| !is_needed && previous.prepayment == top_up.prepayment) {
+                || self.grants.invoiced.iter().any(|entry| entry.top_up.as_ref() == Some(&top_up.id));
+            match positions.get(&top_up.prepayment).filter(|_| !is_needed).and_then(|at: &usize| merged.get_mut(*at)) {
                 Some(previous) => {
                     let single = [&*previous, &top_up].into_iter().filter(|entry| entry.count.is_none());
-                    keys.extend(single.map(|entry| GrantKey::of_top_up(&entry.id, &entry.prepayment, amount(entry))));
+                    let wallet = self.wallet_of(&top_up.prepayment);
+                    keys.extend(single.map(|entry| GrantKey::of_top_up(&entry.id, wallet, amount(entry))));
                     previous.amount = Money(amount(previous).0.saturating_add(amount(&top_up).0)).to_string();
                     previous.count = Some(previous.count.unwrap_or(1).saturating_add(top_up.count.unwrap_or(1)));
                 }
-                None => grants.top_ups.push(top_up),
+                None => {
+                    positions.insert(top_up.prepayment.clone(), merged.len());
+                    merged.push(top_up);
+                }
             }
         }
+        self.grants.top_ups = merged;
         keys
     }
 }

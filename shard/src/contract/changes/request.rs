@@ -5,7 +5,9 @@ use serde::{Deserialize, Serialize};
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::Money;
 use crate::base::time::{CycleId, CycleOrDay, Timestamp};
-use crate::contract::document::{ChangeDocument, SubscriptionDocument};
+use crate::contract::document::{ChangeDocument, ClauseDocument, SubscriptionDocument};
+use crate::contract::document_clause::{CreditDocument, CreditStage};
+use crate::contract::document_scope::ScopeDocument;
 use crate::contract::grant_request::GrantRequest;
 use crate::contract::grants::InvoicedDocument;
 
@@ -35,7 +37,6 @@ impl SubscriptionRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 #[doc(hidden)]
-#[expect(clippy::large_enum_variant, reason = "a command holds one, and boxes it")]
 pub enum ChangeRequest {
     Subscription(SubscriptionRequest),
     Grant(GrantRequest),
@@ -48,6 +49,39 @@ pub enum ChangeRequest {
     Agreement {
         service: String,
     },
+    /// From machine version 4 on.
+    WalletRefund(WalletRefund),
+}
+
+/// A credit for charges that a prepayment has paid. It pays them in their own cycle, so the cycle's next bill returns
+/// the amount to the prepayment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct WalletRefund {
+    /// The id of the credit clause.
+    pub id: String,
+    pub text: String,
+    pub cycle: CycleId,
+    pub scope: ScopeDocument,
+    pub amount: Money,
+}
+
+impl WalletRefund {
+    pub(crate) fn clause(&self) -> ClauseDocument {
+        ClauseDocument::Credit(CreditDocument {
+            id: self.id.clone(),
+            text: Some(self.text.clone()),
+            effective: Some(CycleOrDay::Cycle(self.cycle)),
+            until: Some(CycleOrDay::Cycle(self.cycle.next())),
+            stage: CreditStage::After,
+            scope: self.scope.clone(),
+            exclude: Vec::new(),
+            amount: self.amount.to_string(),
+            account: None,
+            sharing: true,
+            priority: 0,
+        })
+    }
 }
 
 /// A request with the facts that the state machine cannot look up.

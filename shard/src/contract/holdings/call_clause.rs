@@ -31,6 +31,8 @@ pub(crate) enum CallKind {
     Prepayment {
         services: Vec<String>,
         rule: Option<AutoTopUpDocument>,
+        usage_only: bool,
+        wallet: Option<String>,
     },
 }
 
@@ -41,9 +43,12 @@ impl CallClause {
             ClauseDocument::Credit(credit) => CallKind::Credit { amount: credit.amount.clone(), stage: credit.stage },
             ClauseDocument::Percent(coupon) => CallKind::PercentOff(coupon.percent.clone()),
             ClauseDocument::FixedDiscount(coupon) => CallKind::AmountOff(coupon.amount.clone()),
-            ClauseDocument::Prepayment(wallet) => {
-                CallKind::Prepayment { services: wallet.scope.service.0.clone(), rule: wallet.auto_top_up.clone() }
-            }
+            ClauseDocument::Prepayment(terms) => CallKind::Prepayment {
+                services: terms.scope.service.0.clone(),
+                rule: terms.auto_top_up.clone(),
+                usage_only: terms.usage_only,
+                wallet: terms.wallet.clone(),
+            },
             _ => return None,
         };
         let heading = clause.heading();
@@ -94,20 +99,24 @@ impl CallClause {
                 lasting: false,
                 per: Per::Customer,
             }),
-            CallKind::Prepayment { services, rule } => ClauseDocument::Prepayment(PrepaymentDocument {
-                id,
-                text,
-                effective,
-                until,
-                scope: ScopeDocument { service: PatternTexts(services), ..scope },
-                exclude,
-                amount: "0".to_owned(),
-                percent: "0".to_owned(),
-                purchase: true,
-                auto_top_up: rule,
-                payer: None,
-                service: None,
-            }),
+            CallKind::Prepayment { services, rule, usage_only, wallet } => {
+                ClauseDocument::Prepayment(PrepaymentDocument {
+                    id,
+                    text,
+                    effective,
+                    until,
+                    scope: ScopeDocument { service: PatternTexts(services), ..scope },
+                    exclude,
+                    amount: "0".to_owned(),
+                    percent: "0".to_owned(),
+                    purchase: true,
+                    auto_top_up: rule,
+                    payer: None,
+                    service: wallet.clone(),
+                    usage_only,
+                    wallet,
+                })
+            }
         }
     }
 }

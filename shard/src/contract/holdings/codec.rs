@@ -189,26 +189,24 @@ fn clause_to_wire(clause: &ClauseDocument) -> wire::Clause {
         CallKind::Credit { amount, stage: CreditStage::After } => (CREDIT_AFTER, amount),
         CallKind::PercentOff(percent) => (PERCENT_OFF, percent),
         CallKind::AmountOff(amount) => (AMOUNT_OFF, amount),
-        CallKind::Prepayment { services, rule } => {
-            let rule = rule.map(|AutoTopUpDocument { below, amount, limit, after_payment }| wire::Rule {
-                below,
-                amount,
-                limit,
-                after_payment,
+        CallKind::Prepayment { services, rule, usage_only, wallet } => {
+            let rule = rule.map(|AutoTopUpDocument { below, amount, limit, after_payment, expires_after }| {
+                wire::Rule { below, amount, limit, after_payment, expires_after }
             });
-            return wire::Clause { kind: PREPAYMENT, services, rule, ..heading };
+            return wire::Clause { kind: PREPAYMENT, services, rule, usage_only, wallet, ..heading };
         }
     };
     wire::Clause { kind, value, ..heading }
 }
 
 fn clause_from_wire(message: wire::Clause) -> Result<ClauseDocument, String> {
-    let wire::Clause { id, text, effective, until, kind, value, services, rule } = message;
-    let rule = rule.map(|wire::Rule { below, amount, limit, after_payment }| AutoTopUpDocument {
+    let wire::Clause { id, text, effective, until, kind, value, services, rule, usage_only, wallet } = message;
+    let rule = rule.map(|wire::Rule { below, amount, limit, after_payment, expires_after }| AutoTopUpDocument {
         below,
         amount,
         limit,
         after_payment,
+        expires_after,
     });
     let kind = match kind {
         REWRITTEN => return serde_json::from_str(&value).map_err(|error| error.to_string()),
@@ -216,7 +214,7 @@ fn clause_from_wire(message: wire::Clause) -> Result<ClauseDocument, String> {
         CREDIT_AFTER => CallKind::Credit { amount: value, stage: CreditStage::After },
         PERCENT_OFF => CallKind::PercentOff(value),
         AMOUNT_OFF => CallKind::AmountOff(value),
-        PREPAYMENT => CallKind::Prepayment { services, rule },
+        PREPAYMENT => CallKind::Prepayment { services, rule, usage_only, wallet },
         other => return Err(format!("a granted clause has the unknown kind {other}")),
     };
     let bound = |bound: wire::Bound| match bound.day {

@@ -6,6 +6,8 @@ pub(crate) struct Mentions {
     pub plans: bool,
     pub commitment: bool,
     pub bill_to: bool,
+    /// A credit or a prepayment with an end.
+    pub expiry: bool,
     /// Anything that a shared contract can conflict with.
     pub terms: bool,
 }
@@ -17,6 +19,8 @@ impl Mentions {
             plans: json.contains(r#""plan":""#),
             commitment: json.contains(r#""mechanism":"commitment""#),
             bill_to: json.contains("\"bill_to\""),
+            expiry: json.contains("\"until\"")
+                && [r#""mechanism":"credit""#, r#""mechanism":"prepayment""#].iter().any(|kind| json.contains(kind)),
             terms: ["\"mechanism\"", "\"stages\"", "\"caps\""].iter().any(|key| json.contains(key)),
         }
     }

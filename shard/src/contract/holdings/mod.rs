@@ -4,6 +4,7 @@ pub(crate) mod base;
 pub(crate) mod call_clause;
 mod codec;
 pub(crate) mod entries;
+pub(crate) mod lots;
 pub mod memo;
 pub(crate) mod mentions;
 pub mod split;

@@ -102,6 +102,10 @@ pub(super) struct Clause {
     pub services: Vec<String>,
     #[prost(message, optional, tag = "8")]
     pub rule: Option<Rule>,
+    #[prost(bool, tag = "9")]
+    pub usage_only: bool,
+    #[prost(string, optional, tag = "10")]
+    pub wallet: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -122,6 +126,8 @@ pub(super) struct Rule {
     pub limit: Option<u32>,
     #[prost(bool, tag = "4")]
     pub after_payment: bool,
+    #[prost(string, optional, tag = "5")]
+    pub expires_after: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -49,7 +49,8 @@ pub struct ExpectedRecord {
 /// The reason for a denial.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Denial {
-    Cap(ClauseId),
+    /// With the time at which it starts again.
+    Cap(ClauseId, Option<Timestamp>),
     /// The account that lacks the feature.
     Feature(AccountId),
     /// The id of the record without a price.

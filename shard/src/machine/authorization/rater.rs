@@ -1,7 +1,7 @@
 //! Rates one open cycle several times, with different pending usage, and reads balances, caps and quotes off the bills.
 
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::wallets::Wallets;
 use crate::base::id::AccountId;
@@ -14,6 +14,7 @@ use crate::billing::input::{Counter, FoldError, FoldInput};
 use crate::billing::invoicing::difference::after;
 use crate::billing::plans::grants::Grant;
 use crate::billing::plans::plan_terms::User;
+use crate::billing::rating::days::counters_before;
 use crate::billing::standing::cap_totals::{CapTotal, FeeTotals, cap_totals};
 use crate::billing::standing::entitlements::{CurrentCap, CurrentEntitlements};
 use crate::billing::standing::merging::{merge_accounts, tolerance};
@@ -73,7 +74,7 @@ impl<'a> Rater<'a> {
 
     /// Merges accounts if there are at least `min` counters. Amounts can then be off in their last digits.
     pub fn merging(mut self, min: usize) -> Rater<'a> {
-        if self.counters.len() >= min {
+        if self.counters.len() >= min && self.entitlements.caps.iter().all(|current| current.day.is_none()) {
             self.merged = merge_accounts(&self.input, self.counters.iter().copied(), &self.entitlements.caps);
         }
         self
@@ -92,10 +93,9 @@ impl<'a> Rater<'a> {
         let rate = |counters: &[Counter<'a>]| {
             let counters = counters.iter().copied().chain(pending.iter().map(FoldCounter::borrowed)).collect();
             let input = FoldInput { counters, ..self.input.clone() };
-            let standing = self.rate(&input)?;
-            let bills = (&standing.bills[..], self.displaced_funds(&standing)?);
-            let caps = cap_totals((&input, &self.terms().plans, self.now), &self.entitlements.caps, bills);
-            Ok(CycleStanding { caps, ..standing })
+            let mut standing = self.rate_with_caps(&input)?;
+            self.narrow_to_days(&input, &mut standing.caps)?;
+            Ok(standing)
         };
         let is_decisive = |standing: &CycleStanding| {
             let mut caps = self.entitlements.caps.iter().zip(&standing.caps);
@@ -110,6 +110,29 @@ impl<'a> Rater<'a> {
             .and_then(|merged| rate(merged).ok())
             .filter(is_decisive)
             .map_or_else(|| rate(&self.counters), Ok)
+    }
+
+    /// A standing in which every cap has its total for the whole cycle.
+    fn rate_with_caps(&self, input: &FoldInput<'_>) -> Result<CycleStanding, FoldError> {
+        let standing = self.rate(input)?;
+        let bills = (&standing.bills[..], self.displaced_funds(&standing)?);
+        let caps = cap_totals((input, &self.terms().plans, self.now), &self.entitlements.caps, bills);
+        Ok(CycleStanding { caps, ..standing })
+    }
+
+    /// Gives each daily cap the amount that its day adds to the days before it.
+    fn narrow_to_days(&self, input: &FoldInput<'_>, totals: &mut [CapTotal]) -> Result<(), FoldError> {
+        let days = self.entitlements.caps.iter().map(|current| current.day);
+        let mut until = BTreeMap::new();
+        for midnight in BTreeSet::from_iter(days.clone().flatten().flat_map(|day| [day.from, day.until])) {
+            let rate = |counters| self.rate_with_caps(&FoldInput { counters, ..self.input.clone() });
+            let earlier = counters_before(input, midnight).map(rate).transpose()?;
+            until.insert(midnight, earlier.map_or_else(|| totals.to_vec(), |standing| standing.caps));
+        }
+        for (at, day) in days.enumerate().filter_map(|(at, day)| Some((at, day?))) {
+            totals[at].amount = Money((until[&day.until][at].amount.0 - until[&day.from][at].amount.0).max(0));
+        }
+        Ok(())
     }
 
     /// Whether some further usage exceeds no cap, and less of it cannot either.

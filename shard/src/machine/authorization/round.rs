@@ -263,11 +263,15 @@ impl<'a> Round<'a> {
         if approvals.standings.is_empty() && self.exceeded(&standings).next().is_some() {
             approvals.standings = self.rate(&approvals.usage)?;
         }
-        let raised = self.exceeded(&standings).find(|(at, cap, index)| {
+        let raised = self.exceeded(&standings).filter(|(at, cap, index)| {
             let increase = standings[*at].caps[*index].amount.0 - approvals.standings[*at].caps[*index].amount.0;
             increase > if self.applies(*at, cap, call) { 0 } else { SHARE_ROUNDING.0 }
         });
-        let denial = raised.map(|(_, current, _)| Denial::Cap(current.cap.id.clone()));
+        // The caller has to wait for the cap that starts again last.
+        let denial = raised.min_by_key(|(_, current, _)| current.day.is_some()).map(|(at, current, _)| {
+            let FoldSource { hierarchy, cycle, .. } = &self.cycles[at].0;
+            Denial::Cap(current.cap.id.clone(), current.resets(hierarchy, *cycle))
+        });
         match &denial {
             Some(denial) => approvals.denied.push((usage, denial.clone())),
             None => (approvals.standings, approvals.denied) = (standings, Vec::new()),

@@ -89,7 +89,7 @@ impl TestShard {
         let words = decisions.into_iter().map(|decision| match decision.map(|it| (it.denial, it.is_duplicate)) {
             Ok((None, false)) => "yes".to_owned(),
             Ok((None, true)) => "again".to_owned(),
-            Ok((Some(Denial::Cap(cap)), _)) => cap.to_string(),
+            Ok((Some(Denial::Cap(cap, _)), _)) => cap.to_string(),
             Ok((Some(denial), _)) => format!("{denial:?}"),
             Err(refusal) => refusal.reason.code(),
         });

@@ -6,6 +6,7 @@ use crate::billing::body::bill::BillBody;
 use crate::books::action::{BooksCommand, PayerAction, SlotAction};
 use crate::contract::changes::request::ChangeRequest;
 use crate::contract::grant_request::GrantRequest;
+use crate::contract::holdings::split::SplitContract;
 use crate::contract::terms::Mechanism;
 use crate::machine::authorization::rater::Rater;
 use crate::machine::command::Command;
@@ -53,20 +54,21 @@ impl View {
         let (root, cycle) = (&source.hierarchy.root, source.cycle);
         let row = self.root_row(root)?;
         let split = row.contract_at(cycle).map(|version| row.split_version(version)).transpose()?;
-        let top_ups = split.map(|(contract, _)| contract.holdings.grants.top_ups).unwrap_or_default();
-        let wallets = Rater::of(source, documents, self.stamp)
-            .watched_wallets()
-            .map_err(|error| Refusal::new(Reason::InvalidDocument, error.to_string()))?;
-        let now = source.hierarchy.calendar.local(self.stamp);
+        let Some((SplitContract { holdings, .. }, _)) = split else { return Ok(None) };
+        let (top_ups, rater) = (&holdings.grants.top_ups, Rater::of(source, documents, self.stamp));
+        let watched = rater.watched_wallets();
+        let watched = watched.map_err(|error| Refusal::new(Reason::InvalidDocument, error.to_string()))?;
+        let (wallets, now) = (rater.wallets_of([&watched; 2]), source.hierarchy.calendar.local(self.stamp));
 
         for clause in source.contract.iter().flat_map(|terms| &terms.contract.clauses) {
             let Mechanism::Prepayment(prepayment) = &clause.mechanism else { continue };
-            let applies = clause.is_in_force(cycle) && clause.days.iter().all(|days| now < days.end());
+            let applies = clause.is_in_force(cycle) && clause.days.iter().all(|days| days.contains(now));
             let Some(rule) = prepayment.auto_top_up.as_ref().filter(|_| applies) else { continue };
             let id = clause.id.as_str();
-            let made =
-                top_ups.iter().filter(|top_up| top_up.prepayment == id && top_up.automatic == Some(cycle)).count();
-            if made >= rule.limit as usize || wallets.left(clause) >= Some(rule.below) {
+            let automatic = top_ups.iter().filter(|top_up| top_up.automatic == Some(cycle));
+            let made = automatic.filter(|top_up| holdings.wallet_of(&top_up.prepayment) == id).count();
+            let left = wallets.iter().find(|wallet| wallet.id == id).map(|wallet| wallet.sum(|lot| lot.left));
+            if made >= rule.limit as usize || left >= Some(rule.below) {
                 continue;
             }
 
@@ -74,7 +76,8 @@ impl View {
                 |name: &String| top_ups.iter().all(|top_up| top_up.id != *name) && !row.past_grants.has_top_up(name);
             let name = (made + 1..).map(|number| format!("auto-{cycle}-{number}")).find(is_free);
             let (id, prepayment) = (name.expect("the numbers do not end"), Some(id.to_owned()));
-            let request = GrantRequest::TopUp { id, prepayment, amount: rule.amount, is_automatic: true };
+            let (amount, expires_after) = (rule.amount, rule.expires_after.clone());
+            let request = GrantRequest::TopUp { id, prepayment, amount, is_automatic: true, expires_after };
             return Ok(Some((
                 self.propose(root, (ChangeRequest::Grant(request), documents), cycle, blobs)?,
                 rule.after_payment,

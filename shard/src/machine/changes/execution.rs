@@ -16,7 +16,7 @@ use crate::contract::grant_request::{Benefit, GrantRequest};
 use crate::machine::command::{Done, Effect};
 use crate::machine::customers::catalogues::check_not_pending;
 use crate::machine::invoicing::contents::emit;
-use crate::machine::state::State;
+use crate::machine::state::{ContractVersion, State};
 use crate::placement::slot_of;
 
 impl State {
@@ -47,7 +47,7 @@ impl State {
         let (revision, currency) = {
             let row = &live.data.roots.row(number).clone();
             let catalogue_of = &|cycle| self.catalogue_of(&row.hierarchy.catalogue, root, cycle);
-            let reviser = Reviser { row, change, catalogue_of, machine: self.machine };
+            let reviser = Reviser { row, change, catalogue_of, machine: self.machine, now: stamp };
             (reviser.revise(&Work::trusting(APPLY_STEPS_MAX))?, newest_catalogue(catalogue_of)?.currency)
         };
         let Some(effective) = revision.effective else { return Ok(Done::Unchanged) };
@@ -67,7 +67,9 @@ impl State {
         let (checked_on, today) = (row.purchases_checked_on(stamp), row.hierarchy.calendar.local(stamp));
         for (draft, (version, _)) in revision.drafts.iter().zip(&revision.versions) {
             if draft.after != draft.before {
-                row.add_version(version.clone());
+                let closed = Some(version.effective).filter(|cycle| *cycle < row.cycles.open);
+                row.add_version(ContractVersion { amends_until: closed.map(CycleId::next), ..version.clone() });
+                closed.into_iter().for_each(|cycle| Arc::make_mut(&mut row.cycles).require_correction(cycle));
             }
         }
         row.past_grants.extend(&revision.past_grants);
@@ -134,6 +136,7 @@ fn grant_event(change: &CustomerChange, revision: &Revision, currency: Currency)
         ChangeRequest::Grant(GrantRequest::AutoTopUp { rule: None, .. }) => ("stop_auto_top_up", None),
         ChangeRequest::EndGrant { .. } => ("end", None),
         ChangeRequest::Agreement { .. } => ("agreement", None),
+        ChangeRequest::WalletRefund(refund) => ("refund", Some(refund.amount)),
     };
     let id = change.top_up().map_or(revision.subject.as_str(), |(id, _)| id).into();
     Some(EventKind::Grant { id, action: action.into(), amount: amount.map(|amount| (amount, currency)) })

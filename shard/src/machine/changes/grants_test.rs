@@ -38,13 +38,24 @@ pub(in crate::machine) fn credit(id: &str, value: &str) -> GrantRequest {
 }
 
 pub(in crate::machine) fn top_up(id: &str, value: &str) -> GrantRequest {
-    GrantRequest::TopUp { id: id.to_owned(), prepayment: None, amount: amount(value), is_automatic: false }
+    GrantRequest::TopUp {
+        id: id.to_owned(),
+        prepayment: None,
+        amount: amount(value),
+        is_automatic: false,
+        expires_after: None,
+    }
 }
 
 /// Buys 50 whenever less than 20 is left.
 fn rule(limit: u32) -> GrantRequest {
-    let rule =
-        AutoTopUpDocument { below: "20".to_owned(), amount: "50".to_owned(), limit: Some(limit), after_payment: false };
+    let rule = AutoTopUpDocument {
+        below: "20".to_owned(),
+        amount: "50".to_owned(),
+        limit: Some(limit),
+        after_payment: false,
+        expires_after: None,
+    };
     GrantRequest::AutoTopUp { prepayment: None, rule: Some(rule) }
 }
 
@@ -247,7 +258,10 @@ fn a_request_that_cannot_take_effect_as_asked_is_rejected() {
         (credit("spent", "10"), Reason::VersionConflict),
         (top_up("order", "11"), Reason::VersionConflict),
         (top_up("new", "1000000000000000"), Reason::InvalidDocument),
-        (GrantRequest::TopUp { id, prepayment, amount: Money::ONE, is_automatic: false }, Reason::InvalidValue),
+        (
+            GrantRequest::TopUp { id, prepayment, amount: Money::ONE, is_automatic: false, expires_after: None },
+            Reason::InvalidValue,
+        ),
         (clause("new", Benefit::PercentOff("101".to_owned()), None), Reason::InvalidDocument),
         (clause("new", Benefit::AmountOff(Money::ONE), Some(0)), Reason::InvalidValue),
         (clause("new", Benefit::AmountOff(Money::ONE), Some(u32::MAX)), Reason::InvalidValue),

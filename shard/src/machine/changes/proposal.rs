@@ -8,7 +8,7 @@ use crate::base::id::{AccountId, Currency};
 use crate::base::money::Money;
 use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::Rules;
+use crate::base::rules::{Feature, Rules, supports};
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::base::work::{CHECK_STEPS_MAX, Work};
 use crate::billing::body::bill::BillBody;
@@ -51,7 +51,7 @@ impl View {
         row.check_not_halted()?;
         let mut change = self.change_of(row, (request, documents), current);
         let catalogue_of = &self.catalogue_lookup(row, blobs);
-        let reviser = Reviser { row, change: &change, catalogue_of, machine: self.machine };
+        let reviser = Reviser { row, change: &change, catalogue_of, machine: self.machine, now: self.stamp };
         let revision = reviser.revise(&Work::checking(CHECK_STEPS_MAX))?;
         change.conditions = Conditions { contract: None, ..revision.conditions };
         let mut proposal = Proposal { change, revision, warnings: Vec::new() };
@@ -68,8 +68,9 @@ impl View {
         (request, documents): (&ChangeRequest, &[BillBody]),
         current: CycleId,
     ) -> Option<Command> {
-        let is_top_up = matches!(request, ChangeRequest::Grant(GrantRequest::TopUp { .. }));
-        let row = self.root_row(root).ok().filter(|_| is_top_up)?;
+        let ChangeRequest::Grant(top_up @ GrantRequest::TopUp { .. }) = request else { return None };
+        let row =
+            self.root_row(root).ok().filter(|_| !top_up.has_lifetime() || supports(self.machine, Feature::Wallets))?;
         let mut change = self.change_of(&row, (request.clone(), documents), current);
         change.conditions.open_bills = Some(open_bills(&row.cycles));
         Some(Command::ChangeCustomer(change.into()))

@@ -21,7 +21,8 @@ impl Bookkeeper<'_> {
             Some(change) => {
                 let version = |cycle| governing(self.catalogues.get(&row.hierarchy.catalogue)?, &change.root, cycle);
                 let catalogue_of = &|cycle| self.blobs.catalogue(&version(cycle)?.hash);
-                let reviser = Reviser { row, change, catalogue_of, machine: Feature::CustomerChanges.since() };
+                let machine = self.machine.max(Feature::CustomerChanges.since());
+                let reviser = Reviser { row, change, catalogue_of, machine, now: self.now };
                 reviser.revise(&Work::trusting(APPLY_STEPS_MAX))?.effective.is_some()
             }
             None => row.contracts.last().map_or(NO_CONTRACT, |newest| newest.hash) == purchase.replaces,

@@ -15,16 +15,20 @@ use crate::base::work::Work;
 use crate::billing::invoicing::cycle::Cycles;
 use crate::billing::invoicing::kind::Cause;
 use crate::contract::agreement::accept_offer;
-use crate::contract::changes::request::{ChangeRequest, Conditions, CustomerChange, GrantSummary, SubscriptionRequest};
+use crate::contract::changes::request::{
+    ChangeRequest, Conditions, CustomerChange, GrantSummary, SubscriptionRequest, WalletRefund,
+};
 use crate::contract::changes::subscription_edits::SubscriptionEditor;
 use crate::contract::document::{ContractDocument, SubscriptionDocument, SubscriptionStatus};
 use crate::contract::grant_request::GrantRequest;
+use crate::contract::holdings::lots::WalletRules;
 use crate::contract::holdings::split::SplitContract;
 use crate::contract::past_grants::GrantKey;
 use crate::contract::plan_months::needs_plan_months;
+use crate::contract::subscription_history::day_of;
 use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::contract::timeline::first_difference;
-use crate::machine::customers::amendment::{CatalogueOf, check_offered, check_size};
+use crate::machine::customers::amendment::{CatalogueOf, check_offered, check_size, needs_upgrade};
 use crate::machine::customers::contract_version::SplitContent;
 use crate::machine::customers::etags::mismatch;
 use crate::machine::customers::versions::check_balances;
@@ -132,6 +136,7 @@ pub(super) struct Reviser<'a> {
     pub change: &'a CustomerChange,
     pub catalogue_of: CatalogueOf<'a>,
     pub machine: u32,
+    pub now: Timestamp,
 }
 
 impl Reviser<'_> {
@@ -146,15 +151,19 @@ impl Reviser<'_> {
                 self.end_grant(id, until.unwrap_or(self.change.cycle.next()), &mut revision)?
             }
             ChangeRequest::Agreement { service } => self.accept_offer(service, &mut revision)?,
+            ChangeRequest::WalletRefund(refund) => self.refund_to_wallet(refund, &mut revision)?,
         }
 
         // No limit and no newer catalogue may keep a customer from leaving.
         let is_leaving = self.only_ends() && revision.effective.is_some();
-        let against = (!is_leaving).then_some((&*catalogue, &*row.hierarchy));
+        let is_refund = matches!(self.change.request, ChangeRequest::WalletRefund(_));
+        let against = (!is_leaving && !is_refund).then_some((&*catalogue, &*row.hierarchy));
         for draft in &mut revision.drafts {
             let has_new_clause = draft.after.holdings.clauses.len() > draft.before.holdings.clauses.len();
-            if draft.after != draft.before && supports(self.machine, Feature::CustomerChanges) {
-                revision.past_grants.extend(draft.after.holdings.shorten_grants(row.cycles.open));
+            if draft.after != draft.before && supports(self.machine, Feature::CustomerChanges) && !is_refund {
+                let (holdings, Cycles { open, calendar, balances, .. }) = (&mut draft.after.holdings, &*row.cycles);
+                revision.past_grants.extend(holdings.drop_expired_lots((*open, calendar), balances));
+                revision.past_grants.extend(holdings.shorten_grants(*open));
             }
             let (version, contract) = match supports(self.machine, Feature::Holdings) {
                 true => draft.version(against, work)?,
@@ -176,6 +185,7 @@ impl Reviser<'_> {
             ChangeRequest::Grant(GrantRequest::Clause(grant)) => grant.effective.unwrap_or(self.change.cycle),
             ChangeRequest::Grant(_) | ChangeRequest::Agreement { .. } => self.change.cycle,
             ChangeRequest::EndGrant { .. } => self.row.cycles.open,
+            ChangeRequest::WalletRefund(refund) => refund.cycle,
         }
     }
 
@@ -190,7 +200,9 @@ impl Reviser<'_> {
     }
 
     fn drafts(&self) -> Result<Vec<Draft>, Refusal> {
-        let (row, open) = (self.row, self.row.cycles.open);
+        let (row, is_refund) = (self.row, matches!(self.change.request, ChangeRequest::WalletRefund(_)));
+        // Only a refund changes a closed cycle, and it reaches no later version.
+        let open = if is_refund { self.first_cycle().min(row.cycles.open) } else { row.cycles.open };
         let first = self.first_cycle().max(open);
         let draft = |effective: CycleId, (before, overrides): (SplitContract, _)| Draft {
             effective: effective.max(open),
@@ -204,7 +216,7 @@ impl Reviser<'_> {
             let empty = ContractDocument::empty(&row.hierarchy.root, open, row.cycles.first);
             drafts.push(draft(open, (SplitContract::of(empty), None)));
         }
-        for version in row.versions_from(first) {
+        for version in row.versions_from(first).into_iter().filter(|version| !is_refund || version.effective <= first) {
             drafts.push(draft(version.effective, row.split_version(version)?));
         }
         Ok(drafts)
@@ -300,8 +312,12 @@ impl Reviser<'_> {
         // A grant with the id of a shared clause would replace that clause.
         let before = (&draft.before, draft.overrides.as_deref());
         let shared = &row.shared_clause_ids(before, first.max(draft.effective), catalogue)?;
-        let services = &catalogue.sign_up.prepaid_services;
-        revision.subject = request.add_to(&mut draft.after, (shared, &row.past_grants), services, self.change.cycle)?;
+        let today = supports(self.machine, Feature::Wallets).then(|| day_of(row.hierarchy.calendar.local(self.now)));
+        if today.is_none() && request.has_lifetime() {
+            return Err(needs_upgrade());
+        }
+        let rules = WalletRules { defaults: &catalogue.sign_up, shared, cycle: self.change.cycle, today };
+        revision.subject = request.add_to(&mut draft.after, &row.past_grants, rules)?;
         let id = revision.subject.as_str();
         if draft.after == draft.before {
             return Ok(());
@@ -327,6 +343,26 @@ impl Reviser<'_> {
                 later.after.holdings.grants.record_invoiced(grant, invoiced, cycles.open);
             }
         }
+        Ok(())
+    }
+
+    fn refund_to_wallet(&self, refund: &WalletRefund, revision: &mut Revision) -> Result<(), Refusal> {
+        let (cycles, draft) = (&self.row.cycles, &mut revision.drafts[0]);
+        if !supports(self.machine, Feature::Wallets) {
+            return Err(needs_upgrade());
+        }
+        revision.subject.clone_from(&refund.id);
+        if draft.before.clauses().any(|clause| clause.id() == refund.id) {
+            return Ok(());
+        }
+        // Bills in progress have fixed their contract.
+        cycles.check_in_memory(refund.cycle)?;
+        if let Some(cycle) = cycles.closing().or(cycles.run.as_ref().map(|run| run.cycle)) {
+            let detail = format!("the bills of cycle {cycle} are being computed; try again after they are issued");
+            return Err(Refusal::new(Reason::CloseOldestFirst, detail));
+        }
+        draft.after.holdings.grant(refund.clause());
+        revision.effective = Some(cycles.calendar.start(refund.cycle));
         Ok(())
     }
 

@@ -16,6 +16,7 @@ use crate::contract::timeline::{Phase, first_difference, timeline};
 use crate::machine::record::root_row::RootRow;
 use crate::machine::state::CONTRACT_BYTES_MAX;
 use crate::pricing::catalogue::Catalogue;
+use crate::pricing::entitlements::document::CapPeriod;
 use crate::pricing::limits::SUBSCRIPTION_CHANGES_MAX;
 
 pub use crate::contract::changes::request::SubscriptionRequest;
@@ -82,6 +83,12 @@ pub(in crate::machine) fn check_newer_fields(document: &ContractDocument, machin
         return Err(needs_upgrade());
     }
     if document.subscriptions.iter().any(|new| new.by_plan_month) && !supports(machine, Feature::PlanMonths) {
+        return Err(needs_upgrade());
+    }
+    let has_daily_cap = document.caps.iter().any(|cap| cap.period == CapPeriod::Day);
+    if (has_daily_cap || document.clauses.iter().any(ClauseDocument::has_wallet_terms))
+        && !supports(machine, Feature::Wallets)
+    {
         return Err(needs_upgrade());
     }
     if supports(machine, Feature::CustomerChanges) {

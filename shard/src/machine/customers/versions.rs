@@ -9,8 +9,8 @@ use crate::base::id::{AccountId, ClauseId, SkuId};
 use crate::base::money::{Money, checked_sum};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::cycle::BALANCES_MAX;
-use crate::contract::balance::BalanceKey;
+use crate::billing::invoicing::cycle::{BALANCES_MAX, Cycles};
+use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::document_commitment::OnEnd;
 use crate::contract::subscription::{SubscribedItem, Subscription};
 use crate::contract::terms::{Clause, Contract, Mechanism};
@@ -40,6 +40,7 @@ pub(super) fn check_successor(
 ) -> Result<(), Refusal> {
     let before = governing_before(row, contract.effective);
     check_replaced(contract)?;
+    check_expired_lots(row, contract)?;
     check_running_years(before.as_ref(), contract)?;
     match catalogue.filter(|_| contract.effective > row.cycles.first) {
         None => Ok(()),
@@ -48,6 +49,22 @@ pub(super) fn check_successor(
             check_subscriptions(row, before.as_ref(), contract, catalogue)
         }
     }
+}
+
+/// The balances of an expired lot are deleted, so a later `until` would sell all of it again.
+fn check_expired_lots(row: &RootRow, contract: &Contract) -> Result<(), Refusal> {
+    let Cycles { open, calendar, balances, .. } = &*row.cycles;
+    for lot in contract.clauses.iter().filter(|clause| clause.is_lot() && clause.effective < *open) {
+        let is_sold = balances.contains_key(&BalanceKey::new(BalanceKind::Purchase, lot.id.as_str()));
+        if !is_sold && lot.end(calendar).is_none_or(|end| end > calendar.start(*open)) {
+            return refuse(format!(
+                "lot {} cannot be extended, because it has expired in a closed cycle; restore its `until`, and grant a \
+                 credit instead",
+                lot.id
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// A renewal that is still to start needs the commitment that it replaces.

@@ -141,7 +141,13 @@ fn history() -> Vec<TestShard> {
 
     // A top-up issues its invoice, and the second one has an audit record.
     for id in ["first", "second"] {
-        let top_up = GrantRequest::TopUp { id: id.into(), prepayment: None, amount: Money::ONE, is_automatic: false };
+        let top_up = GrantRequest::TopUp {
+            id: id.into(),
+            prepayment: None,
+            amount: Money::ONE,
+            is_automatic: false,
+            expires_after: None,
+        };
         let command = store.propose(ChangeRequest::Grant(top_up)).unwrap().unwrap();
         let audited = Command::Audited {
             root: account("acme"),
@@ -178,6 +184,7 @@ fn history() -> Vec<TestShard> {
         reason,
         line: None,
         service: None,
+        unspent: Vec::new(),
     };
     assert_eq!(store.run_for("2024-09", Cause::Refund(refund)), [-amount]);
     let october = store.listed("2024-10")[0].0;

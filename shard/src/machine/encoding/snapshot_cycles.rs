@@ -12,8 +12,9 @@ use super::wire_values::{
 use crate::base::id::AccountId;
 use crate::base::time::Timestamp;
 use crate::billing::invoicing::cycle::{
-    BillingRun, Chain, CutCycle, Cycles, IssuedBill, Late, OffCycleBills, Phase, ScheduleProgress, Unbillable,
+    BillingRun, Chain, CutCycle, Cycles, IssuedBill, Late, OffCycleBills, Phase, Unbillable,
 };
+use crate::billing::invoicing::schedule::ScheduleProgress;
 
 pub(in crate::machine) fn cycles_to_wire(cycles: &Cycles) -> wire_state::Cycles {
     wire_state::Cycles {
@@ -66,6 +67,7 @@ pub(in crate::machine) fn bills_to_wire(cycles: &Cycles) -> wire_state::Cycles {
             shortfall: cycles.schedule.shortfall.map(|cycle| cycle.ordinal()),
             events_until: cycles.schedule.events_until,
             reports_renewals: cycles.schedule.reports_renewals,
+            expiries_until: cycles.schedule.expiries_until,
         }),
         unbillable: cycles
             .unbillable
@@ -175,6 +177,7 @@ pub(in crate::machine) fn cycles_from_wire(cycles: &wire_state::Cycles) -> Resul
             shortfall: schedule.shortfall.map(cycle).transpose()?,
             events_until: schedule.events_until,
             reports_renewals: schedule.reports_renewals,
+            expiries_until: schedule.expiries_until,
         };
     }
     Ok(restored)

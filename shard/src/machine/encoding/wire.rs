@@ -375,6 +375,8 @@ pub struct Cause {
     pub one_off: Option<Box<OneOff>>,
     #[prost(string, optional, tag = "11")]
     pub service: Option<String>,
+    #[prost(message, repeated, tag = "12")]
+    pub unspent: Vec<super::wire_causes::UnspentPrepayment>,
 }
 
 /// The versions that a cycle is billed with. Contract version 0 stands for none.

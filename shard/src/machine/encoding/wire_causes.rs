@@ -38,3 +38,12 @@ pub struct OneOffLine {
     #[prost(bytes = "vec", optional, tag = "5")]
     pub tax: Option<Vec<u8>>,
 }
+
+/// The most that a credit note returns of a prepayment.
+#[derive(Clone, PartialEq, Message)]
+pub struct UnspentPrepayment {
+    #[prost(string, tag = "1")]
+    pub clause: String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub amount: Vec<u8>,
+}

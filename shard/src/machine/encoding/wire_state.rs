@@ -448,6 +448,8 @@ pub struct ScheduleProgress {
     pub events_until: Option<i32>,
     #[prost(bool, tag = "6")]
     pub reports_renewals: bool,
+    #[prost(sint32, optional, tag = "7")]
+    pub expiries_until: Option<i32>,
 }
 
 /// A billing run, and its bills once it has any.

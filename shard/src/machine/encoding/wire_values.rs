@@ -127,6 +127,10 @@ pub(in crate::machine) fn cause_to_wire(cause: &Cause) -> wire::Cause {
             reference: refund.reference.clone(),
             line: refund.line,
             service: refund.service.clone(),
+            unspent: Vec::from_iter(refund.unspent.iter().map(|(clause, amount)| wire_causes::UnspentPrepayment {
+                clause: clause.to_string(),
+                amount: money_to_wire(*amount),
+            })),
             ..kind(7)
         },
         Cause::Void(void) => {
@@ -186,6 +190,12 @@ pub(in crate::machine) fn cause_from_wire(cause: &wire::Cause) -> Result<Cause, 
             reference: cause.reference.clone(),
             line: cause.line,
             service: cause.service.clone(),
+            unspent: Result::<_, String>::from_iter(
+                cause
+                    .unspent
+                    .iter()
+                    .map(|unspent| Ok((unspent.clause.parse().map_err(text)?, money_from_wire(&unspent.amount)?))),
+            )?,
         }),
         8 => {
             let own = cause.void.as_ref().ok_or("the details of a void are missing")?;

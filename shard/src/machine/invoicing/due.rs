@@ -40,6 +40,8 @@ pub enum DueStep {
     Recall,
     /// A subscription of the customer has started, renewed, changed or ended: raise its events.
     SubscriptionEvents,
+    /// A credit or a prepayment has expired, or is about to: raise its event.
+    Expiries,
 }
 
 /// One thing to do.
@@ -217,9 +219,14 @@ impl LiveSlot {
                 .flatten()
                 .unwrap_or(NEVER);
             let events = (next_event <= now).then_some((row.cycles.open, DueStep::SubscriptionEvents));
-            let Some((cycle, step)) = billing.or(events) else {
-                *time =
-                    row.next_due(now).min(next_event).min(if row.cycles.has_ended() { NEVER } else { next_purchase });
+
+            // An expiry comes before the cutoff, because the close deletes the balances of a lot.
+            let is_free = matches!(billing, None | Some((_, DueStep::Cut))) && supports(machine, Feature::Wallets);
+            let next_expiry = is_free.then(|| row.next_expiry_event()).flatten().unwrap_or(NEVER);
+            let expiries = (next_expiry <= now).then_some((row.cycles.open, DueStep::Expiries));
+            let Some((cycle, step)) = expiries.or(billing).or(events) else {
+                let next_purchase = if row.cycles.has_ended() { NEVER } else { next_purchase };
+                *time = row.next_due(now).min(next_event).min(next_expiry).min(next_purchase);
                 continue;
             };
             let step =

@@ -83,6 +83,7 @@ fn what_was_done_to_a_stored_month_is_not_done_twice() {
         reference,
         line: None,
         service: None,
+        unspent: Vec::new(),
     });
     assert_eq!(store.run_for("2024-09", cause.clone()), money(&["-4"]));
     live(&mut store, 1);

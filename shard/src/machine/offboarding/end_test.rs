@@ -90,6 +90,7 @@ pub(super) fn run_until(store: &mut TestBillStore, now: &str) -> Vec<Money> {
             DueStep::Store => store.store_old_cycles(),
             DueStep::Recall => store.recall(&name),
             DueStep::SubscriptionEvents => drop(store.shard.ok(subscription_events(due.root))),
+            DueStep::Expiries => drop(store.raise_expiries()),
             DueStep::Compact => panic!("a customer with an end date must not become plain"),
         }
     }

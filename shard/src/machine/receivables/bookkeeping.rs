@@ -478,6 +478,9 @@ impl State {
         if let SlotAction::SubscriptionEvents { root } = &command.action {
             return self.raise_due_subscription_events(root);
         }
+        if let SlotAction::Expiries { root, after, until, events } = &command.action {
+            return self.raise_expiry_events(root, (*after, *until), events);
+        }
         if matches!(command.action, SlotAction::RecordEntry { .. }) {
             self.slot_mut(command.slot, generation)?;
         }
@@ -552,7 +555,9 @@ impl State {
                 true
             }
             SlotAction::Restored { at } => data.books_mut().note_restore(*at, now),
-            SlotAction::Total { .. } | SlotAction::SubscriptionEvents { .. } => unreachable!("it is handled above"),
+            SlotAction::Total { .. } | SlotAction::SubscriptionEvents { .. } | SlotAction::Expiries { .. } => {
+                unreachable!("it is handled above")
+            }
             SlotAction::Watch { name, rule, .. } => keeper.watch(data, root, name, rule.as_ref())?,
             SlotAction::Observe { name, reading, .. } => keeper.observe(data, root, name, reading),
             SlotAction::DismissUnpriced { cycle, .. } => data.set_unpriced((root, *cycle), 0, now),

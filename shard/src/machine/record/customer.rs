@@ -123,6 +123,7 @@ impl RootRow {
             && self.contracts.iter().all(|version| version.automatic == AutomaticBills::default())
             && self.cycles.late.values().all(|late| !late.due)
             && !self.may_have_subscription_events()
+            && self.next_expiry_event().is_none()
     }
 
     fn is_large(&self) -> bool {

@@ -74,8 +74,19 @@ impl Customer {
     fn refund(&mut self, cycle: &str, amount: &str, line: Option<u32>) -> String {
         let (number, reference) = (self.store.listed(cycle)[0].0, self.issued.len().to_string() + amount);
         let (payer, amount, reason) = (account("acme"), amount.parse().unwrap(), "outage".to_owned());
-        self.store
-            .run_for(cycle, Cause::Refund(Refund { payer, number, amount, reason, reference, line, service: None }));
+        self.store.run_for(
+            cycle,
+            Cause::Refund(Refund {
+                payer,
+                number,
+                amount,
+                reason,
+                reference,
+                line,
+                service: None,
+                unspent: Vec::new(),
+            }),
+        );
         self.store.restart();
         self.latest()
     }
@@ -301,7 +312,16 @@ fn a_line_too_large_to_allocate_is_rejected_and_only_version_3_limits_it_by_the_
     bill.lines[0].amount = huge;
 
     let (payer, reason, reference) = (bill.payer.clone(), "goodwill".to_owned(), "first".to_owned());
-    let asked = Refund { payer, number: 1, amount: Money::ONE, reason, reference, line: None, service: None };
+    let asked = Refund {
+        payer,
+        number: 1,
+        amount: Money::ONE,
+        reason,
+        reference,
+        line: None,
+        service: None,
+        unspent: Vec::new(),
+    };
     let payable = |machine| {
         refund_under(machine, &bill, &[], &Default::default(), &asked).map(|note| note.map(|note| note.payable))
     };

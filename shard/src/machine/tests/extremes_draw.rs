@@ -475,6 +475,7 @@ fn cause(draw: &mut Draw) -> Cause {
             reference: draw.of(&["", "r-1", "r-2"]).to_owned(),
             line: None,
             service: None,
+            unspent: Vec::new(),
         }),
     }
 }

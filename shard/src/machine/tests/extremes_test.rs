@@ -235,6 +235,7 @@ impl World {
             DueStep::Compact => Command::Compact { slot: due.slot, cycle },
             DueStep::Store => Command::StoreCycle { slot: due.slot, cycle },
             DueStep::SubscriptionEvents => subscription_events(root),
+            DueStep::Expiries => self.shard.skip_expiries(&root),
             DueStep::Recall => self.shard.recall_newest(&root),
             DueStep::Bill { .. } => match self.billed(view, &root, cycle) {
                 Some(billed) => Command::Billed { slot: due.slot, roots: vec![billed] },

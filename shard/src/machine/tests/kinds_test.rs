@@ -45,6 +45,7 @@ fn refund_of(number: u64, amount: &str, reference: &str) -> Cause {
         reference: reference.to_owned(),
         line: None,
         service: None,
+        unspent: Vec::new(),
     })
 }
 

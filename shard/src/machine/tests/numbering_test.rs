@@ -71,6 +71,7 @@ impl Issuer {
                 DueStep::Bill { run } => Command::Billed { slot, roots: vec![self.node.fold(root, cycle, run)] },
                 DueStep::BillingRun(cause) => Command::StartBillingRun { root, cycle, cause },
                 DueStep::SubscriptionEvents => subscription_events(root),
+                DueStep::Expiries => self.node.shard.skip_expiries(&root),
                 DueStep::Recall => self.node.shard.recall_newest(&root),
                 _ => Command::StoreCycle { slot, cycle },
             };

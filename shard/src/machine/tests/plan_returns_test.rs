@@ -47,7 +47,16 @@ fn refund_of(store: &mut TestBillStore, cycle: &str, amount: &str) -> Vec<Money>
     let number = store.listed(cycle)[0].0;
     store.run_for(
         cycle,
-        Cause::Refund(Refund { payer: account("acme"), number, amount, reason, reference, line: None, service: None }),
+        Cause::Refund(Refund {
+            payer: account("acme"),
+            number,
+            amount,
+            reason,
+            reference,
+            line: None,
+            service: None,
+            unspent: Vec::new(),
+        }),
     )
 }
 

@@ -38,6 +38,7 @@ fn refund(store: &mut TestBillStore, name: &str, amount: &str) -> Vec<Money> {
         reference: format!("r{}", bills.len()),
         line: None,
         service: None,
+        unspent: Vec::new(),
     };
     store.run_for(name, Cause::Refund(asked))
 }
@@ -525,6 +526,7 @@ fn a_discount_that_came_late_leaves_the_rest_to_be_refunded() {
         reference: "first".to_owned(),
         line: None,
         service: None,
+        unspent: Vec::new(),
     };
     // After the discount, the fee has 82.80 and the usage 90.
     assert_eq!(store.run_for("2024-10", Cause::Refund(first)), money(&["-82.8"]));

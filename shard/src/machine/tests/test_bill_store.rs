@@ -7,13 +7,17 @@ use crate::base::hash::Hash;
 use crate::base::money::Money;
 use crate::base::refusal::Reason;
 use crate::base::rules::{Feature, MACHINE_VERSION, supports};
+use crate::base::time::{CycleId, Timestamp};
 use crate::billing::adjustments::refund::refund_under;
 use crate::billing::body::bill::{BillBody, postings};
 use crate::billing::body::codec::{body_hash, decode, encode};
 use crate::billing::floors::unposted::settled_years;
 use crate::billing::invoicing::cycle::{BillHash, BillingRun, IssuedBill};
 use crate::billing::invoicing::kind::Cause;
+use crate::books::action::{BooksCommand, SlotAction};
+use crate::books::notify::event::ExpiryEvent;
 use crate::contract::changes::request::ChangeRequest;
+use crate::machine::authorization::rater::Rater;
 use crate::machine::command::{BilledRoot, Command, Done};
 use crate::machine::invoicing::billing_runs::UsageSelection;
 use crate::machine::invoicing::due::DueStep;
@@ -61,10 +65,14 @@ impl TestBillStore {
 
     /// An account uses bytes on the 10th.
     pub fn push_of(&mut self, account: &str, month: &str, bytes: i128) -> String {
+        self.push_at(account, time(&format!("{month}-10")), bytes)
+    }
+
+    pub fn push_at(&mut self, account: &str, start: Timestamp, bytes: i128) -> String {
         let previous = (self.pushed > 0).then_some(self.pushed);
         self.pushed += 1;
         let mut row = rows(account, self.pushed, &[bytes]);
-        row[0].start = time(&format!("{month}-10"));
+        row[0].start = start;
         row[0].corrects = bytes < 0;
         self.shard.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous }, &row)
     }
@@ -204,6 +212,25 @@ impl TestBillStore {
             DueStep::BillingRun(cause) => Some((due.cycle.to_string(), cause)),
             _ => None,
         })
+    }
+
+    /// Reads an open cycle at the shard's time.
+    pub fn rated<T>(&mut self, cycle: CycleId, read: impl FnOnce(&Rater<'_>) -> T) -> T {
+        let (view, root) = (self.shard.state.view(), account("acme"));
+        let source = view.fold_source_for(&root, cycle, &self.shard.blobs, UsageSelection::OnTime).unwrap();
+        let earlier = Vec::from_iter(source.earlier.iter().map(|bill| self.bodies[&bill.body_hash].clone()));
+        read(&Rater::of(&source, &earlier, self.shard.stamp))
+    }
+
+    /// Raises the events of `DueStep::Expiries`, twice, and returns them.
+    pub fn raise_expiries(&mut self) -> Vec<ExpiryEvent> {
+        let mut due = self.shard.state.view().due_expiries(&account("acme"), self.shard.stamp).unwrap();
+        due.cycles().into_iter().for_each(|cycle| self.rated(cycle, |rater| due.add(rater).unwrap()));
+        let action = due.into_action();
+        let SlotAction::Expiries { events, .. } = action.clone() else { panic!("{action:?}") };
+        let command = Command::Books(Box::new(BooksCommand { slot: slot_of("acme"), cluster: 1, action }));
+        assert_eq!((self.shard.ok(command.clone()), self.shard.ok(command)), (Done::Changed, Done::Unchanged));
+        events
     }
 
     /// Number, kind and payable of each bill of a cycle, refunds last.

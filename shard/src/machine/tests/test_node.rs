@@ -202,6 +202,7 @@ impl TestNode {
                 DueStep::Compact => Command::Compact { slot: due.slot, cycle },
                 DueStep::Store => Command::StoreCycle { slot: due.slot, cycle },
                 DueStep::SubscriptionEvents => subscription_events(root),
+                DueStep::Expiries => self.shard.skip_expiries(&root),
                 DueStep::Recall => self.shard.recall_newest(&root),
                 DueStep::Bill { run } => Command::Billed { slot: due.slot, roots: vec![self.fold(root, cycle, run)] },
             };
@@ -344,8 +345,16 @@ impl TestNode {
         let number = self.issued(&root, cycle).0.first().ok_or(Reason::CycleNotOpen)?.0.number;
         self.shard.recall(&root, cycle);
         let (amount, reason, reference) = (amount.parse().unwrap(), "outage".to_owned(), amount.to_owned());
-        let cause =
-            Cause::Refund(Refund { payer: root.clone(), number, amount, reason, reference, line: None, service: None });
+        let cause = Cause::Refund(Refund {
+            payer: root.clone(),
+            number,
+            amount,
+            reason,
+            reference,
+            line: None,
+            service: None,
+            unspent: Vec::new(),
+        });
         let started = self.shard.command(Command::StartBillingRun { root, cycle, cause });
         self.settle();
         started.map(drop)

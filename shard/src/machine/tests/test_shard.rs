@@ -237,6 +237,12 @@ impl TestShard {
         Command::RecallCycle { root: root.clone(), cycle, stored: self.stored(root, cycle) }
     }
 
+    /// A command for `DueStep::Expiries` that raises no event.
+    pub fn skip_expiries(&mut self, root: &AccountId) -> Command {
+        let action = self.state.view().due_expiries(root, self.stamp).unwrap().into_action();
+        Command::Books(Box::new(BooksCommand { slot: slot_of(root.as_str()), cluster: 1, action }))
+    }
+
     /// Brings a cycle back if it is stored.
     pub fn recall(&mut self, root: &AccountId, cycle: CycleId) {
         while self.state.view().cycles(root).unwrap().is_stored(cycle) {

@@ -34,7 +34,16 @@ fn void_only(number: u64) -> Cause {
 
 fn refund(number: u64, amount: &str) -> Cause {
     let (payer, amount, reason) = (account("acme"), amount.parse().unwrap(), "outage".to_owned());
-    Cause::Refund(Refund { payer, number, amount, reference: reason.clone(), reason, line: None, service: None })
+    Cause::Refund(Refund {
+        payer,
+        number,
+        amount,
+        reference: reason.clone(),
+        reason,
+        line: None,
+        service: None,
+        unspent: Vec::new(),
+    })
 }
 
 /// Lines of quantity, unit price and tax percentage.

@@ -35,6 +35,7 @@ fn refund(store: &mut TestBillStore, month: &str, amount: &str) -> Vec<Money> {
         reference,
         line: None,
         service: None,
+        unspent: Vec::new(),
     };
     store.run_for(month, Cause::Refund(asked))
 }

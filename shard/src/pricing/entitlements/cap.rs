@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::document::{CapDocument, Features};
+use super::document::{CapDocument, CapPeriod, Features};
 use crate::base::id::{ClauseId, check_name};
 use crate::base::money::Money;
 use crate::base::problem::{DocumentPath, Problems};
@@ -22,13 +22,14 @@ pub struct Entitlements {
     pub(crate) caps: Vec<Cap>,
 }
 
-/// A limit on a cycle's usage charges. An empty list of patterns matches everything.
+/// A limit on the usage charges of a cycle or a day. An empty list of patterns matches everything.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Cap {
     pub id: ClauseId,
     pub limit: Money,
     /// Only the charges that no credit or prepayment pays count.
     pub is_unfunded: bool,
+    pub is_daily: bool,
     pub skus: Vec<Pattern>,
     pub accounts: Vec<Pattern>,
     pub groups: Vec<Pattern>,
@@ -102,6 +103,7 @@ impl Cap {
             groups: patterns("group", &document.scope.group),
             payers: patterns("payer", &document.scope.payer),
             is_unfunded: document.unfunded.is_some(),
+            is_daily: document.period == CapPeriod::Day,
             id,
             limit,
         })

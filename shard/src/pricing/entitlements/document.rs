@@ -26,8 +26,8 @@ pub enum FeatureValue {
     Number(u64),
 }
 
-/// A limit on the usage charges of each billing cycle, after discounts and without fees or tax. An authorization that
-/// would exceed it is denied. Set exactly one of `spend` and `unfunded`.
+/// A limit on the usage charges of each billing cycle or day, after discounts and without fees or tax. An authorization
+/// that would exceed it is denied. Set exactly one of `spend` and `unfunded`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -44,6 +44,22 @@ pub struct CapDocument {
     /// The usage that counts towards the cap. Default: all usage of the customer, or of the plan's subscriber.
     #[serde(default, skip_serializing_if = "is_default")]
     pub scope: CapScopeDocument,
+    /// The time after which the limit starts again. Default: `cycle`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub period: CapPeriod,
+}
+
+/// The time that a cap limits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum CapPeriod {
+    /// A billing cycle.
+    #[default]
+    Cycle,
+    /// A day in the customer's time zone.
+    Day,
 }
 
 /// Selects the usage of a cap. Usage must match every field that is set. Each field takes a pattern or a list of up to

@@ -55,6 +55,8 @@ pub fn apply(draft: &mut Draft<'_>) {
         clauses.sort_by_key(|clause| rank(clause));
         if stage.starts_with("credits_") {
             clauses = credit::in_order(contract, clauses);
+        } else if stage == "prepayment" {
+            prepayment::by_expiry(contract, &mut clauses);
         } else if stage == "usage_commitment" || matches!(mechanism, "minimum" | "commitment") {
             true_ups::narrowest_first(&mut clauses);
         }

@@ -21,6 +21,7 @@ use reckoner_shard::contract::grants::AutoTopUpDocument;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
+use reckoner_shard::pricing::lifetime::Lifetime;
 use tonic::{Request, Response, Status};
 
 use super::{amendment, new_account, texts};
@@ -78,11 +79,12 @@ impl Amendments for AmendmentsService {
     async fn top_up(&self, request: Request<TopUpRequest>) -> Result<Response<GrantReply>, Status> {
         let (caller, own) = caller::split(request)?;
         let (id, prepayment, amount) = (id_in(own.id)?, optional(own.prepayment), positive("amount", &own.amount)?);
-        let request = ChangeRequest::Grant(GrantRequest::TopUp { id, prepayment, amount, is_automatic: false });
+        let expires_after = lifetime_in(own.expires_after)?;
+        let request = GrantRequest::TopUp { id, prepayment, amount, is_automatic: false, expires_after };
         if own.after_payment {
             amendment::check_may_charge(&caller)?;
         }
-        self.change(&caller, &own.customer, (request, own.after_payment)).await
+        self.change(&caller, &own.customer, (ChangeRequest::Grant(request), own.after_payment)).await
     }
 
     async fn set_auto_top_up(&self, request: Request<SetAutoTopUpRequest>) -> Result<Response<GrantReply>, Status> {
@@ -93,6 +95,7 @@ impl Amendments for AmendmentsService {
             amount: amount.to_string(),
             limit: own.limit,
             after_payment: own.after_payment,
+            expires_after: lifetime_in(own.expires_after)?,
         });
         if own.after_payment {
             amendment::check_may_charge(&caller)?;
@@ -223,7 +226,9 @@ async fn prepare(
     request: ChangeRequest,
     after_payment: bool,
 ) -> Result<((GrantReply, bool), Option<Command>), ApiError> {
-    let (view, documents) = read_for(context, root, &request).await?;
+    let (mut view, documents) = read_for(context, root, &request).await?;
+    // A lifetime counts from today, and an idle shard has an old stamp.
+    Arc::make_mut(&mut view).stamp = view.stamp.max(caller::now(context));
     let hierarchy = view.hierarchy(root)?;
     let catalogue = amendment::newest_catalogue(context, &view, &hierarchy).await?;
     let lines: usize = documents.iter().map(|document| document.lines.len()).sum();
@@ -279,6 +284,13 @@ fn positive(name: &str, text: &str) -> Result<Money, ApiError> {
             "'{text:.40}' is not a valid value for `{name}`; use a number above 0, such as 12.50"
         ))
     })
+}
+
+fn lifetime_in(text: String) -> Result<Option<String>, ApiError> {
+    match optional(text).map(|text| (text.parse::<Lifetime>(), text)) {
+        Some((Err(why), _)) => Err(ApiError::invalid(format!("{why}; {}", Lifetime::HELP))),
+        lifetime => Ok(lifetime.map(|(_, text)| text)),
+    }
 }
 
 fn optional(text: String) -> Option<String> {

@@ -24,7 +24,7 @@ use reckoner_shard::pricing::pool::SplitKey;
 use crate::api::wire;
 use crate::base::error::ApiError;
 use crate::base::workers;
-use crate::replica::authorization::replies::{allowance_row, cap_rows, fund_row};
+use crate::replica::authorization::replies::{allowance_row, cap_rows, wallet_row};
 use crate::replica::authorization::sources;
 use crate::replica::billing::{self, FoldScope};
 use crate::routing::context::Context;
@@ -62,9 +62,7 @@ pub(crate) async fn totals(context: &Arc<Context>, request: CycleTotalsRequest) 
         let rater = Rater::of(&source.fold, &source.earlier, now).merging(MERGED_COUNTERS_MIN);
         let (totals, mut reply) = (rater.totals().map_err(broken)?, CycleTotalsReply::default());
         (reply.cycle, reply.position) = (cycle.to_string(), Some(position));
-        reply
-            .balances
-            .extend(rater.funds().zip(totals.balances).map(|(fund, left)| fund_row(&rater, fund, left.map(Some))));
+        reply.balances.extend(rater.wallets(totals.balances).iter().map(|wallet| wallet_row(&rater, wallet)));
         for (payer, currency, amount) in totals.payables {
             let mut row = PayerCycleTotal::default();
             (row.payer, row.currency, row.total) = (payer.to_string(), currency.to_string(), amount.digits(currency));
@@ -140,8 +138,8 @@ fn remainders(
         allowances.extend(free_units(&source.fold, &standing.bills, request)?);
     }
     if rater.funds().next().is_some() {
-        let wallets = [&rater.current_wallets().map_err(broken)?, &standing.wallets];
-        allowances.extend(rater.funds().map(|fund| fund_row(rater, fund, wallets.map(|wallets| wallets.left(fund.0)))));
+        let wallets = rater.wallets_of([&rater.current_wallets().map_err(broken)?, &standing.wallets]);
+        allowances.extend(wallets.iter().map(|wallet| wallet_row(rater, wallet)));
     }
 
     let plans = rater.entitlements.plans.iter();
@@ -232,8 +230,7 @@ fn free_units(
                 unit: sku.unit.to_string(),
                 granted: units.to_string(),
                 left,
-                left_at_close: None,
-                subscription: String::new(),
+                ..AllowanceRow::default()
             }
         },
     );

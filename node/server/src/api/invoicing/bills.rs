@@ -126,7 +126,8 @@ impl Bills for BillsService {
 
     async fn refund(&self, request: Request<RefundRequest>) -> Result<Response<CloseReply>, Status> {
         let deadline = deadline_of(request.metadata());
-        Ok(Response::new(close::refund(&self.0, (request.into_inner(), None, None), deadline).await?))
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(super::refund::refund(&self.0, &caller, (request, None, None), deadline).await?))
     }
 
     async fn close_all(&self, request: Request<CloseAllRequest>) -> Result<Response<BoxStream<CloseProgress>>, Status> {

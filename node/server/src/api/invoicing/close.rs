@@ -1,4 +1,4 @@
-//! Making bills on demand: the close of a cycle of one hierarchy, interim bills, corrections and refunds.
+//! Making bills on demand: the close of a cycle of one hierarchy, interim bills and corrections.
 //! The steps after the first are the cycle clock's; here they are only waited for, so repeating a call is
 //! harmless and goes on where the last one was.
 
@@ -6,15 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reckoner_raft::machine::Position;
-use reckoner_sdk::proto::{CloseReply, Freshness as WireFreshness, RefundRequest};
+use reckoner_sdk::proto::{CloseReply, Freshness as WireFreshness};
 use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::rules::Rules;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::adjustments::refund::{check_line, check_service};
 use reckoner_shard::billing::invoicing::cycle::{BillingRun, Late, Status};
-use reckoner_shard::billing::invoicing::kind::{Cause, CreditedUsage, Kind, Refund};
+use reckoner_shard::billing::invoicing::kind::{Cause, CreditedUsage, Kind};
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
@@ -26,7 +24,6 @@ use crate::apply::upgrade::is_behind;
 use crate::base::error::ApiError;
 use crate::replica::actor::Read;
 use crate::routing::context::Context;
-use crate::routing::invoice_numbers::add_to_refusal;
 use crate::routing::recall;
 use crate::routing::shard_client::{self, Freshness};
 use crate::tables::numbering::PAUSED;
@@ -75,41 +72,6 @@ pub async fn extra(
             Ok(CloseReply { state: "issued".to_owned(), ..CloseReply::default() })
         }
         made => made,
-    }
-}
-
-/// Credits a bill, or the charge of one of its lines, and waits for the credit note until `deadline`. Without one,
-/// nothing was left to credit.
-pub async fn refund(
-    context: &Arc<Context>,
-    (request, line, service): (RefundRequest, Option<u32>, Option<String>),
-    deadline: Instant,
-) -> Result<CloseReply, ApiError> {
-    let root = wire::account_in(&request.customer)?;
-    let amount = request.amount.parse::<Money>();
-    let amount = amount.map_err(|error| ApiError::invalid(format!("amount '{}': {error}", request.amount)))?;
-    let read = read_upgraded(context, &root, deadline).await?;
-    let bill = issued::by_number(context, &read.view, &root, &request.number).await?;
-    if bill.kind == Kind::Refund {
-        let detail = format!("{} is a credit note and cannot be refunded; specify the original bill", request.number);
-        return Err(Refusal::new(Reason::InvalidValue, detail).into());
-    }
-    if line.is_some() || service.is_some() {
-        let body = issued::body_of(context, &root, &bill).await?;
-        let checked = line.map_or_else(
-            || check_service(&body, service.as_deref().unwrap_or_default()),
-            |line| check_line(&body, line),
-        );
-        checked
-            .map_err(|why| Refusal::new(Reason::InvalidValue, format!("cannot credit {}: {why}", request.number)))?;
-    }
-    let reference = if request.reference.is_empty() { request.reason.clone() } else { request.reference };
-    let (payer, number) = (bill.envelope.payer.clone(), bill.envelope.number);
-    let cause = Cause::Refund(Refund { payer, number, amount, reason: request.reason, reference, line, service });
-    let run = Command::StartBillingRun { root: root.clone(), cycle: bill.cycle, cause };
-    match made(context, &root, bill.cycle, &run, deadline).await {
-        Err(error) => Err(add_to_refusal(context, &read.view, (&root, &bill.envelope.payer), error).await),
-        reply => reply,
     }
 }
 
@@ -192,6 +154,7 @@ pub(super) async fn made(
             unpriced_series: view.unpriced_series(root, cycle),
             grace_until_ns: grace_end(view, root, cycle).filter(|_| ended_grace),
             position: Some(wire::position_out(*shard, *position, context.meta.state().epoch())),
+            returned_to_prepayment: None,
         };
 
         let is_made = match run {

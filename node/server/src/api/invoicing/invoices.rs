@@ -12,7 +12,7 @@ use reckoner_shard::billing::invoicing::kind::ALL_THAT_IS_OPEN;
 use tonic::{Request, Response, Status};
 
 use super::bills::deadline_of;
-use super::{close, invoice_list, one_off, unpriced, void};
+use super::{invoice_list, one_off, refund, unpriced, void};
 use crate::gate::caller;
 use crate::routing::context::Context;
 
@@ -27,18 +27,19 @@ impl Invoices for InvoicesService {
 
     async fn refund_line(&self, request: Request<RefundLineRequest>) -> Result<Response<CloseReply>, Status> {
         let deadline = deadline_of(request.metadata());
-        let RefundLineRequest { customer, number, line, amount, reason, reference } = request.into_inner();
+        let (caller, RefundLineRequest { customer, number, line, amount, reason, reference }) = caller::split(request)?;
         let amount = if amount.is_empty() { ALL_THAT_IS_OPEN.to_string() } else { amount };
         let request = RefundRequest { customer, number, amount, reason, reference };
-        Ok(Response::new(close::refund(&self.0, (request, Some(line), None), deadline).await?))
+        Ok(Response::new(refund::refund(&self.0, &caller, (request, Some(line), None), deadline).await?))
     }
 
     async fn refund_service(&self, request: Request<RefundServiceRequest>) -> Result<Response<CloseReply>, Status> {
         let deadline = deadline_of(request.metadata());
-        let RefundServiceRequest { customer, number, service, amount, reason, reference } = request.into_inner();
+        let (caller, RefundServiceRequest { customer, number, service, amount, reason, reference }) =
+            caller::split(request)?;
         let amount = if amount.is_empty() { ALL_THAT_IS_OPEN.to_string() } else { amount };
         let request = RefundRequest { customer, number, amount, reason, reference };
-        Ok(Response::new(close::refund(&self.0, (request, None, Some(service)), deadline).await?))
+        Ok(Response::new(refund::refund(&self.0, &caller, (request, None, Some(service)), deadline).await?))
     }
 
     async fn void(&self, request: Request<VoidRequest>) -> Result<Response<IssuedReply>, Status> {

@@ -13,6 +13,7 @@ mod one_off;
 pub(super) mod overview;
 pub(super) mod papers;
 mod payment_status;
+mod refund;
 mod requested_run;
 mod unpriced;
 mod void;

@@ -56,7 +56,8 @@ impl SelfService for SelfServiceApi {
         let amount = offered.ok_or_else(|| Permission::Credits.not_offered(&problem()))?;
 
         let id = id_in(format!("{TOP_UP_PREFIX}{}", id_in(id)?))?;
-        let top_up = ChangeRequest::Grant(GrantRequest::TopUp { id, prepayment: None, amount, is_automatic: false });
+        let top_up = GrantRequest::TopUp { id, prepayment: None, amount, is_automatic: false, expires_after: None };
+        let top_up = ChangeRequest::Grant(top_up);
         let reply = AmendmentsService(self.0.clone()).change(&caller, &customer, (top_up, true)).await?;
         Ok(reply.map(|reply| GrantReply { warnings: Vec::new(), ..reply }))
     }

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use super::agreement::{Agreement, PlainOutcome};
 use super::batching::enough;
 use super::numbering::BillBatch;
-use super::{recalls, restore_wait, thresholds, top_ups};
+use super::{expiries, recalls, restore_wait, thresholds, top_ups};
 use crate::base::test_clock::TimedLoop;
 use crate::drive::admin::versions::Versions;
 use crate::drive::moves::levels;
@@ -207,7 +207,11 @@ impl CycleClock {
             // operator has resumed a restored cluster.
             found.due.retain(|due| {
                 let by_date = matches!(due.step, DueStep::BillingRun(Cause::Day(_) | Cause::Shortfall));
-                !by_date && !matches!(due.step, DueStep::Cut | DueStep::Compact | DueStep::SubscriptionEvents)
+                !by_date
+                    && !matches!(
+                        due.step,
+                        DueStep::Cut | DueStep::Compact | DueStep::SubscriptionEvents | DueStep::Expiries
+                    )
             });
             found.plain.retain(|due| due.cut.is_some());
         }
@@ -236,7 +240,7 @@ impl CycleClock {
                 .extend(found.ids_retained_from.filter(|from| *from < before).map(|_| Command::ExpireIds { before }));
         }
         let (mut tasks, mut to_store, mut to_recall) = (Vec::new(), BTreeSet::new(), Vec::new());
-        let (mut to_cut, mut to_compact) = (Vec::new(), Vec::new());
+        let (mut to_cut, mut to_compact, mut expiring) = (Vec::new(), Vec::new(), Vec::new());
         for due in found.due {
             let (root, cycle) = (due.root, due.cycle);
             match due.step {
@@ -246,11 +250,13 @@ impl CycleClock {
                 DueStep::Bill { run } => tasks.push(FoldTask { root, cycle, run }),
                 DueStep::Store => drop(to_store.insert((due.slot, cycle))),
                 DueStep::Recall => to_recall.push(root),
+                DueStep::Expiries => expiring.push(root),
                 DueStep::SubscriptionEvents => {
                     commands.push(books::command(&self.context, (due.slot, SlotAction::SubscriptionEvents { root })))
                 }
             }
         }
+        commands.extend(expiries::commands(&self.context, &self.shard, &expiring, time.now).await);
         // The rest is still due at the next check.
         to_cut.truncate(CUTS_MAX);
         commands.truncate(CUTS_MAX / 2);

@@ -3,6 +3,7 @@
 mod agreement;
 pub(crate) mod batching;
 pub mod cycle_clock;
+mod expiries;
 mod numbering;
 mod recalls;
 mod restore_wait;

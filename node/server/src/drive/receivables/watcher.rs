@@ -245,13 +245,9 @@ async fn balance_of(
 ) -> Result<MeasuredValue, String> {
     let source = sources::without_holds(context, (view, root), cycle, now).await.map_err(|why| why.detail)?;
     let measure = move || {
-        let wallets =
-            Rater::of(&source.fold, &source.earlier, now).watched_wallets().map_err(|error| error.to_string())?;
-        let (calendar, contract) = (&source.fold.hierarchy.calendar, &source.fold.contract);
-        let usable = contract.iter().flat_map(|rated| &rated.contract.clauses).filter(|clause| {
-            clause.is_active(cycle, calendar) && clause.days.iter().all(|days| days.contains(calendar.local(now)))
-        });
-        let left = usable.filter_map(|clause| wallets.left(clause)).map(|left| left.0).sum();
+        let rater = Rater::of(&source.fold, &source.earlier, now);
+        let watched = rater.watched_wallets().map_err(|error| error.to_string())?;
+        let left = rater.wallets_of([&watched; 2]).iter().map(|wallet| wallet.sum(|lot| lot.left).0).sum();
         Ok(MeasuredValue::Balance(source.fold.catalogue.currency, Money(left)))
     };
     workers::run(context.workers.as_ref(), measure).await.map_err(|lost| lost.to_string())?

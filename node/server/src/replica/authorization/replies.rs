@@ -1,18 +1,21 @@
 //! Writes decisions, balances and caps as the API reports them.
 
-use reckoner_sdk::proto::{AllowanceRow, AuthorizeReply};
+use reckoner_sdk::proto::{AllowanceRow, AuthorizeReply, Lot};
 use reckoner_shard::base::money::{Money, Quantity};
 use reckoner_shard::billing::plans::plan_terms::User;
-use reckoner_shard::contract::terms::{Clause, Mechanism};
 use reckoner_shard::machine::authorization::call::{AuthorizationCall, Denial};
 use reckoner_shard::machine::authorization::rater::{CycleStanding, Rater, Remainder};
 use reckoner_shard::machine::authorization::round::Decision;
+use reckoner_shard::machine::authorization::wallets::WalletBalance;
 use reckoner_shard::pricing::catalogue::SkuIndex;
 
 pub(super) fn reply(call: &AuthorizationCall, decision: Decision<Vec<AllowanceRow>>) -> AuthorizeReply {
     // A caller who may not read balances sees these texts too, so they have no amounts.
     let explained = decision.denial.as_ref().map(|denial| match denial {
-        Denial::Cap(cap) => ("cap", format!("the usage would exceed cap {cap}")),
+        Denial::Cap(cap, None) => ("cap", format!("the usage would exceed cap {cap}")),
+        Denial::Cap(cap, Some(resets)) => {
+            ("cap", format!("the usage would exceed cap {cap}, which starts again at {resets}"))
+        }
         Denial::Feature(account) => {
             let feature = call.feature.as_deref().unwrap_or_default();
             ("feature", format!("no running plan or contract gives account '{account}' the feature '{feature}'"))
@@ -23,7 +26,9 @@ pub(super) fn reply(call: &AuthorizationCall, decision: Decision<Vec<AllowanceRo
     });
     let mut reply = AuthorizeReply::default();
     (reply.reason, reply.detail) = explained.map(|(reason, detail)| (reason.to_owned(), detail)).unzip();
-    reply.cap = if let Some(Denial::Cap(cap)) = &decision.denial { Some(cap.to_string()) } else { None };
+    if let Some(Denial::Cap(cap, resets)) = &decision.denial {
+        (reply.cap, reply.resets_ns) = (Some(cap.to_string()), resets.map(|time| time.0));
+    }
     (reply.allowed, reply.expires_ns) = (decision.denial.is_none(), decision.expires.map(|time| time.0));
     (reply.duplicate, reply.guaranteed, reply.left) =
         (decision.is_duplicate, decision.is_guaranteed, decision.balances);
@@ -33,23 +38,30 @@ pub(super) fn reply(call: &AuthorizationCall, decision: Decision<Vec<AllowanceRo
 /// Everything that is left for the account of a call.
 pub(super) fn left(rater: &Rater<'_>, standing: &CycleStanding, call: &AuthorizationCall) -> Vec<AllowanceRow> {
     let user = rater.user(&call.account);
-    let funds = rater.funds().map(|fund| fund_row(rater, fund, [standing.wallets.left(fund.0), None]));
+    let wallets = rater.wallets_of([&standing.wallets; 2]);
+    let funds = wallets.iter().map(|wallet| AllowanceRow { left_at_close: None, ..wallet_row(rater, wallet) });
     let allowances = rater.allowances(standing, user, None).map(|allowance| allowance_row(rater, allowance));
     funds.chain(allowances).chain(cap_rows(rater, standing, user)).collect()
 }
 
 /// A credit or a prepayment, with its balances now and at the close.
-pub fn fund_row(rater: &Rater<'_>, (clause, granted): (&Clause, Money), left: [Option<Money>; 2]) -> AllowanceRow {
+pub fn wallet_row(rater: &Rater<'_>, wallet: &WalletBalance<'_>) -> AllowanceRow {
     let currency = rater.input().catalogue.currency;
-    let [left, left_at_close] = left.map(|amount| Some(amount?.digits(currency)));
+    let lots = wallet.lots.iter().filter(|lot| lot.left > Money::ZERO).map(|lot| {
+        let mut row = Lot::default();
+        (row.id, row.granted, row.left) = (lot.id.into(), lot.granted.digits(currency), lot.left.digits(currency));
+        row.expires_on = lot.expires.map(|day| day.date().to_string());
+        row
+    });
     AllowanceRow {
-        kind: if matches!(clause.mechanism, Mechanism::Credit(_)) { "credit" } else { "prepayment" }.into(),
-        id: clause.id.as_str().into(),
+        kind: if wallet.is_credit { "credit" } else { "prepayment" }.into(),
+        id: wallet.id.into(),
         unit: currency.to_string(),
-        granted: granted.digits(currency),
-        left,
-        left_at_close,
+        granted: wallet.sum(|lot| lot.granted).digits(currency),
+        left: Some(wallet.sum(|lot| lot.left).digits(currency)),
+        left_at_close: Some(wallet.sum(|lot| lot.left_at_close).digits(currency)),
         subscription: String::new(),
+        lots: lots.collect(),
     }
 }
 
@@ -74,5 +86,6 @@ fn row<T>(kind: &str, unit: &str, remainder: Remainder<'_, T>, print: impl Fn(T)
         left: Some(print(remainder.left)),
         subscription: remainder.subscription.into(),
         left_at_close: None,
+        lots: Vec::new(),
     }
 }

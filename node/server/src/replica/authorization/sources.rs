@@ -2,14 +2,21 @@
 
 use std::sync::Arc;
 
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::Refusal;
+use reckoner_shard::base::id::{AccountId, ClauseId};
+use reckoner_shard::base::money::Money;
+use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::billing::body::bill::postings;
+use reckoner_shard::billing::invoicing::cycle::post;
+use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::machine::authorization::pending::PendingUsage;
+use reckoner_shard::machine::authorization::wallets::Wallets;
 use reckoner_shard::machine::query::View;
 
+use crate::base::workers;
+use crate::peers::history;
 use crate::peers::resources::Resources;
-use crate::replica::billing::{FoldScope, Source, UnbilledUsage, expected_with, source_alone};
+use crate::replica::billing::{FoldScope, Source, UnbilledUsage, current_cycle, expected_with, is_final, source_alone};
 
 /// The sources of consecutive `cycles`. All start with the balances that the cycles before the first leave.
 pub async fn with_holds(
@@ -29,6 +36,39 @@ pub async fn without_holds(
     now: Timestamp,
 ) -> Result<Source, Refusal> {
     Ok(with_usage(resources, customer, (&[cycle], now), PendingUsage::default()).await?.remove(0))
+}
+
+/// The unspent amount of each of some prepayments that a `cycle` has sold, after all usage that is counted or held.
+pub async fn unspent(
+    resources: &Arc<Resources>,
+    (view, root): (&Arc<View>, &AccountId),
+    (prepayments, cycle): (Vec<ClauseId>, CycleId),
+    now: Timestamp,
+) -> Result<Vec<(ClauseId, Money)>, Refusal> {
+    if prepayments.is_empty() {
+        return Ok(Vec::new());
+    }
+    let view = &history::recalled(resources, view, root, |carried| carried.until > cycle).await?;
+    let (cycles, usage) = (view.cycles(root)?, UnbilledUsage { held: view.held_usage(root, now)?, has_late: true });
+    let current = current_cycle(view, root, now)?;
+    let current = cycles.counting(now).last().map_or(current, |newest| newest.min(current));
+    let (expected, mut posted) = (expected_with(resources, view, root, current, &usage).await?, cycles.posted());
+    expected.iter().flat_map(|bills| &bills.terms.brought).for_each(|(key, amount)| post(&mut posted, key, *amount));
+
+    if !is_final(view, root, current)? {
+        let mut source = source_alone(resources, view, root, current, FoldScope::Now).await?;
+        source.fold.counters.extend(usage.held.counters(&source.fold));
+        source.fold.expect(&expected);
+        if now < cycles.end(current) && current >= cycles.open {
+            (source.fold.kind, source.fold.until) = (Kind::Interim, now);
+        }
+        let bills = workers::run(workers::for_size(resources.workers.as_ref(), source.size()), move || source.bills());
+        let bills = bills.await.map_err(|lost| Refusal::new(Reason::ResourceExhausted, lost.to_string()))?;
+        let bills = bills.map_err(|why| Refusal::new(Reason::Unbillable, why))?;
+        postings(&bills).iter().for_each(|posting| post(&mut posted, &posting.balance, posting.amount));
+    }
+    let wallets = Wallets::of_postings(posted);
+    Ok(Vec::from_iter(prepayments.into_iter().map(|id| (id.clone(), wallets.unspent(&id)))))
 }
 
 async fn with_usage(

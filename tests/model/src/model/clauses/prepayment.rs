@@ -30,6 +30,13 @@ pub fn left_to_buy(clause: &Value, balances: &BTreeMap<String, Exact>) -> (Strin
     (name, number(&clause["amount"], "0") - before)
 }
 
+/// The first to expire pays first, and then the oldest.
+pub fn by_expiry(contract: &Value, prepayments: &mut [&Value]) {
+    let (until, since) = (text(&contract["until"], "9999-12"), text(&contract["effective"], ""));
+    prepayments
+        .sort_by_key(|clause| [text(&clause["until"], until), text(&clause["effective"], since)].map(str::to_owned));
+}
+
 pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     let balance_name = name("prepayment", text(&clause["id"], ""));
     // What was refunded of its purchase pays for nothing, and never again what had been used of it by then.

@@ -1,0 +1,62 @@
+//! Prepares the change that returns charges to the prepayment that has paid them.
+
+use crate::base::id::ClauseId;
+use crate::base::money::Money;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, Timestamp};
+use crate::billing::body::bill::BillBody;
+use crate::billing::invoicing::kind::Refund;
+use crate::billing::open_items::wallet_refund::wallet_refund;
+use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::contract::changes::request::ChangeRequest;
+use crate::contract::terms::Clause;
+use crate::machine::command::Command;
+use crate::machine::query::View;
+use crate::machine::state::Blobs;
+
+impl View {
+    /// The amount of a request that goes back to a prepayment, if any does, and the command unless an earlier copy of
+    /// the request has made the change. `documents` are all those of the payer's cycle.
+    #[doc(hidden)]
+    pub fn refund_to_wallet(
+        &self,
+        (billed, documents): (&BillBody, &[BillBody]),
+        (asked, now): (&Refund, Timestamp),
+        blobs: &dyn Blobs,
+    ) -> Result<(Option<Money>, Option<Command>), Refusal> {
+        let (root, row) = (&billed.root, self.root_row(&billed.root)?);
+        let (calendar, now) = (&row.hierarchy.calendar, row.hierarchy.calendar.local(now));
+        let clauses = |cycle: CycleId| {
+            let contract = row.contract_at(cycle).map(|version| version.compile()).transpose()?;
+            Ok::<_, Refusal>(
+                contract.filter(|terms| terms.is_in_force(cycle)).map(|terms| terms.clauses).unwrap_or_default(),
+            )
+        };
+        let current = clauses(calendar.cycle_of(now))?;
+        let is_valid = |id: &ClauseId| {
+            let lasts = |clause: &Clause| clause.end(calendar).is_none_or(|end| now < end);
+            current.iter().any(|clause| clause.id == *id && lasts(clause))
+        };
+        let refund = wallet_refund((billed, documents), asked, &is_valid);
+
+        let credit = BalanceKey::new(BalanceKind::Credit, &asked.credit_id());
+        let Some(known) = clauses(billed.cycle)?.iter().find_map(|clause| clause.amount_of(&credit)) else {
+            let Some(refund) = refund? else { return Ok((None, None)) };
+            let (amount, request) = (refund.amount, ChangeRequest::WalletRefund(refund));
+            let mut proposal = self.propose(root, (request, &[]), billed.cycle, blobs)?;
+            proposal.require_same_contract();
+            return Ok((Some(amount), proposal.command()));
+        };
+        // The first copy may have been lowered to what was left.
+        let was_lowered = known < asked.priced(billed) && refund.ok().flatten().is_none_or(|rest| rest.amount == known);
+        if known == asked.priced(billed) || was_lowered {
+            return Ok((Some(known), None));
+        }
+        let detail = format!(
+            "a refund with reference '{}' has already returned {known} of this bill to a prepayment; use a different \
+             reference",
+            asked.reference
+        );
+        Err(Refusal::new(Reason::VersionConflict, detail))
+    }
+}

@@ -121,7 +121,7 @@ def leave_unpaid(visit):
     visit.bill(20)
 
 
-# Purchases and plans. The prepaid 10 pay for fees too.
+# Purchases and plans. The prepaid 10 pay no fees.
 
 
 @case(today=(25, 0), credit=35)
@@ -139,17 +139,17 @@ def own_top_up(visit):
     visit.call(f"POST {CUSTOMER}/self-service/credits", {"id": "more", "amount": 25})
 
 
-@case(today=(15 - 10, 0), later=(15 - 10 + 30, 0), credit=0)
+@case(today=(15, 0), later=(15 + 30, 0))
 def upgrade(visit):
     visit.subscription("change", plan="pro")
 
 
-@case(today=(15 - 10, 0), later=(15 - 10 + 30, 0), credit=0)
+@case(today=(15, 0), later=(15 + 30, 0))
 def upgrade_after_payment(visit):
     visit.subscription("change", plan="pro", after_payment=True)
 
 
-@case(today=(15 - 10, 0), later=(15 - 10 + 30, 0), credit=0)
+@case(today=(15, 0), later=(15 + 30, 0))
 def own_upgrade(visit):
     due = visit.call(f"POST {CUSTOMER}/self-service/plan/preview", {"plan": "pro"})["due"]
     visit.call(f"POST {CUSTOMER}/self-service/plan", {"plan": "pro", "expect": due})

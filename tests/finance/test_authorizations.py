@@ -216,6 +216,12 @@ class AuthorizationTest(ShopTest):
                 answer = self.ask(self.event(units, name, "units"), query="dry_run=true")
                 self.assertEqual((answer["allowed"], answer["guaranteed"]), (units <= limit, True), (name, units))
 
+    def open_wallet_for_fees(self, rule="null"):
+        """The wallet that a top-up opens by itself pays only for usage."""
+        wallet = f'{{ id: prepaid, mechanism: prepayment, amount: "0", purchase: true, auto_top_up: {rule} }}'
+        contract = f"kind: Contract\ncustomer: new\neffective: 2026-09\nclauses: [{wallet}]"
+        self.shop.run(f"apply -f {self.shop.write('wallet.yaml', contract)}")
+
     def test_a_producer_without_balances_gets_the_same_limits(self):
         token = self.token("gateway", "--role producer")
         self.shop.request("POST /v1/signups", {"customer": "new", "plan": "monthly", "since": "2026-09-01"})
@@ -224,6 +230,7 @@ class AuthorizationTest(ShopTest):
             return sum(self.ask(self.event(1, "new", "units"), token=token)["allowed"] for _ in range(calls))
 
         # The fee is 30 and a unit costs 1.
+        self.open_wallet_for_fees()
         self.shop.run("customers top-up new --id first --amount 130")
         self.assertEqual(allowed(5), 5)
         self.report(self.event(90, "new", "units"))
@@ -242,6 +249,7 @@ class AuthorizationTest(ShopTest):
             "POST /v1/signups", {"customer": "new", "plan": "low", "since": "2026-09-01", "at_once": True}
         )
         wait_until("the fee is invoiced", lambda: self.shop.json("bills list --customer new")["bills"])
+        self.open_wallet_for_fees()
         self.shop.run("customers top-up new --id first --amount 40")
         self.shop.request("POST /v1/customers/new/subscriptions/main", {"action": "change", "plan": "high"})
         # 28 days cost 56 instead of 28.
@@ -249,13 +257,14 @@ class AuthorizationTest(ShopTest):
 
     def test_rules_watch_the_balance_that_can_be_authorized(self):
         self.shop.request("POST /v1/signups", {"customer": "new", "plan": "monthly", "since": "2026-09-01"})
+        self.open_wallet_for_fees()
         self.shop.run("customers top-up new --id first --amount 100")
         # The fee of 30 is not due yet.
         self.report(self.event(65, "new", "units"))
         self.shop.run("signals watch low --customer new --low-balance 20")
         text = "new has 5.00 USD left, below the 20.00"
         wait_until("the alert is raised", lambda: text in self.shop.run("signals list --customer new -o json"))
-        self.shop.run("customers auto-top-up new --amount 100 --below 20")
+        self.open_wallet_for_fees('{ amount: "100", below: "20" }')
         wait_until("100 more are bought", lambda: self.allowance("new")["allowances"][0]["granted"] == "200.00")
         self.assert_limit(200 - 30 - 65, "prepaid-only", "new", "units")
 

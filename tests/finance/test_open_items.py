@@ -191,7 +191,7 @@ class OpenItems(PriceListTest):
         self.shop.await_balance("acme", "468")
         [wallet] = self.shop.request(f"GET {ACME}/allowance")["allowances"]
         self.assertEqual(self.payables(), ["438.00", "30.00"])
-        self.assertEqual((wallet["left"], wallet["left_at_close"]), ("25.00", "0.00"))
+        self.assertEqual((wallet["left"], wallet["left_at_close"]), ("25.00", "25.00"))
 
     def test_a_quote_shows_the_usage_that_becomes_chargeable(self):
         # The end lowers the fee to three days, which include 30 of the 100 calls. The others cost 70 x 3.00 x 1.2.

@@ -76,8 +76,9 @@ class Wallets(SharedClockTest):
             credits[row["account"]] += Decimal(row["credit"] or 0) - Decimal(row["debit"] or 0)
         return [credits[name] for name in ("Income:Sales:Api", "Income:Breakage", "Liabilities:Prepayments")]
 
-    def refund(self, bill, amount, reason):
-        return self.node.json(f"bills refund --customer acme --bill acme-{bill:04} --amount {amount} --reason {reason}")
+    def refund(self, bill, amount, reason, exit_code=0):
+        line = f"bills refund --customer acme --bill acme-{bill:04} --amount {amount} --reason {reason}"
+        return self.node.json(line, (exit_code,))
 
     def verify(self, *cycles):
         for cycle in cycles:
@@ -159,7 +160,7 @@ class Wallets(SharedClockTest):
         for _ in range(2):
             self.assertEqual([note["payable"] for note in self.refund(1, 120, "unused")["bills"]], ["-54.00"])
         self.request("POST /v1/events", hold)
-        self.assertEqual((self.credit_left("acme"), self.refund(1, 120, "rest")["bills"]), (0, []))
+        self.assertEqual((self.credit_left("acme"), self.refund(1, 120, "rest", exit_code=1)["bills"]), (0, []))
 
         self.use(-60, "2026-01-10", corrects="january")
         self.node.run("bills issue --customer acme --cycle 2026-01")
@@ -168,11 +169,25 @@ class Wallets(SharedClockTest):
         self.assertEqual(self.books()[1:], [0, 40])
         self.verify("2026-01", "2026-02")
 
+    def test_the_credit_of_an_ended_customer_is_earned_when_it_expires(self):
+        self.sign_up("acme")
+        self.top_up(100, expires_after="2 months")
+        self.top_up(50, expires_after="never")
+        self.use(10)
+        self.node.run("customers end acme")
+        self.advance("2026-04-02")
+        earned = [self.node.json(f"books revenue 2026-0{month}")["totals"][0]["earned"] for month in (1, 2, 3)]
+        self.assertEqual((earned, self.books()), (["10.00", "0.00", "90.00"], [10, 90, 50]))
+        self.node.run("books reconcile 2026-02")
+        self.verify("2026-01")
+
     def test_the_balance_that_is_shown_can_be_spent(self):
         self.sign_up("acme", plan="pro", since="2026-01-01")
         self.top_up(15)
         answers = [self.request("POST /v1/authorizations?dry_run=true", self.event("acme", n)) for n in (15, 16)]
-        self.assertEqual([(answer["allowed"], answer.get("resets")) for answer in answers], [(True, None), (False, None)])
+        self.assertEqual(
+            [(answer["allowed"], answer.get("resets")) for answer in answers], [(True, None), (False, None)]
+        )
         self.advance("2026-02-07")
         self.assertEqual((self.credit_left("acme"), self.billed("acme")), (15, [18, 36]))
 

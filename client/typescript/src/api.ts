@@ -66,7 +66,7 @@ export interface ListRefusalsReply {
 export interface GrantReply {
   /** The outcome: `changed`, `waiting` for a payment, or `same` if the request had already been carried out. */
   verdict: string;
-  /** The ID of the contract clause. */
+  /** The ID of the contract clause. For a top-up that expires, that is its lot. */
   clause: string;
   /** The first billing cycle of the clause. Empty if the grant was removed. */
   effective: string;
@@ -390,6 +390,11 @@ export interface CloseReply {
   grace_until?: Instant;
   /** The number of usage series that the closed cycle has left without a charge. */
   unpriced_series: number;
+  /**
+   * Decimal amount of charges that a refund has returned to the prepayment that paid them, in the catalogue's
+   * currency.
+   */
+  returned_to_prepayment?: Decimal;
 }
 
 /** A rejection under a business rule, with a stable error code and a human-readable message. */
@@ -664,6 +669,18 @@ export interface QueryUsageReply {
   additive: boolean;
 }
 
+/** A part of a credit or a prepayment with its own expiry. */
+export interface Lot {
+  /** The ID of its contract clause. */
+  id: string;
+  /** Decimal amount that was bought or granted. */
+  granted: Decimal;
+  /** Decimal amount that can be spent now. */
+  left: Decimal;
+  /** The first day on which it pays for nothing, in the customer's time zone. Absent if it never expires. */
+  expires_on?: string;
+}
+
 /** The granted and remaining amounts of an allowance, free units, a credit, a prepayment or a cap. */
 export interface AllowanceRow {
   /** The type of row: `allowance`, `free_units`, `credit`, `prepayment`, `spend_cap` or `unfunded_cap`. */
@@ -683,6 +700,8 @@ export interface AllowanceRow {
    * includes renewals and minimums that are not due yet.
    */
   left_at_close?: Decimal;
+  /** The parts of a credit or a prepayment that have something left, the first to expire first. */
+  lots: Array<Lot>;
 }
 
 /** The current plan of a subscription. */
@@ -3363,6 +3382,8 @@ export interface AuthorizeReply {
    * Empty unless the token may read balances.
    */
   left: Array<AllowanceRow>;
+  /** When the cap of a denial starts again. Absent for `unfunded: "0"`, which only a top-up lifts. */
+  resets?: Instant;
 }
 
 /** Every call of /v1 that has one JSON response. */
@@ -3493,8 +3514,8 @@ export class Api {
   }
 
   /**
-   * Adds an amount to a prepayment. A customer without a prepayment gets one with `purchase: true`. The top-up of
-   * such a prepayment is billed on a purchase bill. Roles: billing.
+   * Adds an amount to a prepayment, and invoices it on a purchase bill. A customer without a prepayment gets one,
+   * which pays for usage. Roles: billing.
    */
   async amendmentsTopUp(customer: string | number, options: {
     /** A required idempotency key, such as an order number. */
@@ -3508,6 +3529,11 @@ export class Api {
      * call returns `waiting` at once, and rejects a payer that has neither a card nor enough unapplied cash.
      */
     after_payment?: boolean;
+    /**
+     * The time after which the top-up expires, such as `12 months`, `90 days` or `never`. Defaults to the
+     * catalogue's `sign_up.prepaid_expires_after`.
+     */
+    expires_after?: string;
   }): Promise<GrantReply> {
     return this.#call({ verb: "POST", path: path`/v1/customers/${customer}/top-ups`, body: options });
   }
@@ -3530,6 +3556,11 @@ export class Api {
      * without a card gets no top-up.
      */
     after_payment?: boolean;
+    /**
+     * The time after which each top-up expires, such as `12 months`, `90 days` or `never`. Defaults to the
+     * catalogue's `sign_up.prepaid_expires_after`.
+     */
+    expires_after?: string;
   }): Promise<GrantReply> {
     return this.#call({ verb: "PUT", path: path`/v1/customers/${customer}/auto-top-up`, body: options });
   }
@@ -3599,7 +3630,8 @@ export class Api {
 
   /**
    * Issues a credit note against a bill. The amount is capped at the part of the bill that has not been credited
-   * yet. If nothing remains to credit, the response contains no bill. Requests with the same `reference` are
+   * yet, and for a top-up at its unspent part. Charges that a prepayment has paid go back to it, by a further
+   * bill. If nothing remains to credit, the response contains no bill. Requests with the same `reference` are
    * idempotent. Roles: billing.
    */
   async billsRefund(customer: string | number, number: string | number, options: {

@@ -65,6 +65,10 @@ fn less_usage() {
         if deal.clauses.iter().any(|clause| is_of(clause, &["usage_commitment"])) {
             deal.clauses.retain(|clause| !is_of(clause, &["fixed_discount"]));
         }
+        // One payer's true-up of a shared commitment counts towards no other payer's minimum.
+        if deal.clauses.iter().any(|clause| clause["per"] == "payer" && is_of(clause, &["minimum"])) {
+            deal.has_two_payers &= deal.clauses.iter().all(|clause| !is_of(clause, &["usage_commitment"]));
+        }
         // Usage above a maximum is free, but still climbs the tiers of a year.
         if deal.clauses.iter().any(|clause| clause["period"] == "contract_year") {
             deal.clauses.retain(|clause| !is_of(clause, &["maximum"]));

@@ -149,12 +149,17 @@ fn a_top_up_is_invoiced_in_full_and_pays_only_later_charges() {
     check([acme.top_up("25"), acme.balance(), acme.uses("api", 30).balance(), acme.close()], ["25", "25", "22", "0"]);
 }
 
+/// The wallet that a top-up opens by itself pays only for usage.
+fn wallet_for_fees() -> Value {
+    json!({ "id": "prepaid", "mechanism": "prepayment", "amount": "0", "purchase": true })
+}
+
 #[test]
 fn a_balance_pays_a_plan_change_after_the_proration_credit() {
     // From 4 January, `pro` costs 56 and `month` gives back 28. A second seat costs 28.
     for change in [json!({ "plan": "pro" }), json!({ "seats": "2" })] {
         for (top_up, payable, left) in [("40", "0", "12"), ("28", "0", "0"), ("10", "18", "0")] {
-            let mut acme = subscriber("month", &[]);
+            let mut acme = subscriber("month", &[wallet_for_fees()]);
             acme.top_up(top_up);
             check([billed_for(&mut acme, change.clone()), acme.balance()], [payable, left]);
         }
@@ -170,7 +175,7 @@ fn a_balance_pays_a_plan_change_after_the_proration_credit() {
         // A credit pays before the discount.
         (vec![discount], true, "69"),
     ] {
-        let mut acme = subscriber("year", &clauses);
+        let mut acme = subscriber("year", &[clauses, vec![wallet_for_fees()]].concat());
         acme.close();
         match is_credit {
             true => _ = acme.grant(credit("400"), None),
@@ -182,13 +187,13 @@ fn a_balance_pays_a_plan_change_after_the_proration_credit() {
 
 #[test]
 fn a_balance_pays_the_part_of_a_plan_change_that_a_credit_note_has_returned() {
-    let mut acme = subscriber("month", &[]);
+    let mut acme = subscriber("month", &[wallet_for_fees()]);
     acme.credit(1, ALL, None);
     acme.top_up("100");
     check([billed_for(&mut acme, json!({ "plan": "pro" })), acme.balance()], ["0", "44"]);
 
     // The money stays with its own subscription.
-    let mut acme = subscriber("month", &[]);
+    let mut acme = subscriber("month", &[wallet_for_fees()]);
     acme.top_up("100");
     check([billed_for(&mut acme, Value::Null), acme.balance()], ["-28", "100"]);
     acme.subscribe("other", json!({ "plan": "pro", "at_once": true }));
@@ -197,7 +202,7 @@ fn a_balance_pays_the_part_of_a_plan_change_that_a_credit_note_has_returned() {
 
 #[test]
 fn a_balance_counts_credit_notes_but_no_future_renewal() {
-    let mut acme = customer(&[]);
+    let mut acme = customer(&[wallet_for_fees()]);
     check(
         [acme.top_up("50"), acme.credit(1, ALL, None), acme.top_up("20"), acme.uses("api", 30).balance()],
         ["50", "50", "20", "17"],

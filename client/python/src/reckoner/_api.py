@@ -250,6 +250,7 @@ class CloseReply:
     bills: list[BillSummary]
     grace_until: datetime | None = None
     unpriced_series: int
+    returned_to_prepayment: Decimal | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -443,6 +444,16 @@ class QueryUsageReply:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Lot:
+    """A part of a credit or a prepayment with its own expiry."""
+
+    id: str
+    granted: Decimal
+    left: Decimal
+    expires_on: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
 class AllowanceRow:
     """The granted and remaining amounts of an allowance, free units, a credit, a prepayment or a cap."""
 
@@ -453,6 +464,7 @@ class AllowanceRow:
     left: Decimal | None = None
     subscription: str
     left_at_close: Decimal | None = None
+    lots: list[Lot]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2296,6 +2308,7 @@ class AuthorizeReply:
     duplicate: bool
     guaranteed: bool
     left: list[AllowanceRow]
+    resets: datetime | None = None
 
 
 class Api:
@@ -2335,15 +2348,15 @@ class Api:
         """Ends a credit or a coupon. Roles: billing."""
         return decode(GrantReply, self._call("DELETE", "/v1/customers/{customer}/grants/{id}", {"customer": customer, "id": id}, {"until": until}))
 
-    def amendments_top_up(self, customer: str | int, *, id: str | None = None, amount: Decimal | None = None, prepayment: str | None = None, after_payment: bool | None = None) -> GrantReply:
-        """Adds an amount to a prepayment. A customer without a prepayment gets one with `purchase: true`. The top-up of
-        such a prepayment is billed on a purchase bill. Roles: billing."""
-        return decode(GrantReply, self._call("POST", "/v1/customers/{customer}/top-ups", {"customer": customer}, {}, {"id": id, "amount": amount, "prepayment": prepayment, "after_payment": after_payment}))
+    def amendments_top_up(self, customer: str | int, *, id: str | None = None, amount: Decimal | None = None, prepayment: str | None = None, after_payment: bool | None = None, expires_after: str | None = None) -> GrantReply:
+        """Adds an amount to a prepayment, and invoices it on a purchase bill. A customer without a prepayment gets one,
+        which pays for usage. Roles: billing."""
+        return decode(GrantReply, self._call("POST", "/v1/customers/{customer}/top-ups", {"customer": customer}, {}, {"id": id, "amount": amount, "prepayment": prepayment, "after_payment": after_payment, "expires_after": expires_after}))
 
-    def amendments_set_auto_top_up(self, customer: str | int, *, amount: Decimal | None = None, below: Decimal | None = None, limit: int | None = None, prepayment: str | None = None, after_payment: bool | None = None) -> GrantReply:
+    def amendments_set_auto_top_up(self, customer: str | int, *, amount: Decimal | None = None, below: Decimal | None = None, limit: int | None = None, prepayment: str | None = None, after_payment: bool | None = None, expires_after: str | None = None) -> GrantReply:
         """Makes a prepayment top itself up whenever its balance is low. A customer without a prepayment gets one.
         Roles: billing."""
-        return decode(GrantReply, self._call("PUT", "/v1/customers/{customer}/auto-top-up", {"customer": customer}, {}, {"amount": amount, "below": below, "limit": limit, "prepayment": prepayment, "after_payment": after_payment}))
+        return decode(GrantReply, self._call("PUT", "/v1/customers/{customer}/auto-top-up", {"customer": customer}, {}, {"amount": amount, "below": below, "limit": limit, "prepayment": prepayment, "after_payment": after_payment, "expires_after": expires_after}))
 
     def amendments_stop_auto_top_up(self, customer: str | int, *, prepayment: str | None = None) -> GrantReply:
         """Stops the automatic top-ups of a prepayment. Its balance remains. Roles: billing."""
@@ -2371,8 +2384,9 @@ class Api:
 
     def bills_refund(self, customer: str | int, number: str | int, *, amount: Decimal | None = None, reason: str | None = None, reference: str | None = None) -> CloseReply:
         """Issues a credit note against a bill. The amount is capped at the part of the bill that has not been credited
-        yet. If nothing remains to credit, the response contains no bill. Requests with the same `reference` are
-        idempotent. Roles: billing."""
+        yet, and for a top-up at its unspent part. Charges that a prepayment has paid go back to it, by a further bill.
+        If nothing remains to credit, the response contains no bill. Requests with the same `reference` are idempotent.
+        Roles: billing."""
         return decode(CloseReply, self._call("POST", "/v1/customers/{customer}/bills/{number}/refunds", {"customer": customer, "number": number}, {}, {"amount": amount, "reason": reason, "reference": reference}))
 
     def bills_change_subscription(self, customer: str | int, id: str | int, *, action: str | None = None, from_: str | None = None, plan: str | None = None, seats: Decimal | None = None, settle: str | None = None, account: str | None = None, trial_until: str | None = None, at_once: bool | None = None, expect: Decimal | None = None, dry_run: bool | None = None, after_payment: bool | None = None, parent: str | None = None) -> SubscriptionReply:

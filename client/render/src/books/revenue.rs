@@ -119,7 +119,7 @@ fn is_within_one_month(invoice: &Invoice, postings: &BillPostings, own_time: Fee
     let mut times = fee_times(invoice).chain([own_time]);
     times.all(|time| month.from <= time.part.from && time.part.until <= month.until)
         && lines.iter().all(|line| !matches!(line.source, Source::Refund { .. }))
-        && postings.sums.iter().all(|(kind, ..)| *kind != SumKind::Credits)
+        && postings.sums.iter().all(|(kind, ..)| !matches!(kind, SumKind::Credits | SumKind::Breakage))
 }
 
 pub(super) fn is_income(kind: &SumKind) -> bool {

@@ -62,16 +62,13 @@ pub(in crate::billing) fn recorded<'b>(balances: &'b Balances, id: &str) -> Opti
     all.into_iter().find(|(_, count)| **count > Money::ZERO)
 }
 
-/// The local time at which a prepayment has expired, if that is by the end of the cycle.
+/// The local time at which a prepayment expires, if that is by the end of the cycle or no cycle follows.
 fn expiry(input: &FoldInput<'_>, clause: Option<&Clause>) -> Option<Timestamp> {
     let (period, end) = (input.period(), clause.and_then(|clause| clause.end(&input.hierarchy.calendar)));
     match input.contract.filter(|contract| clause.is_some() && contract.is_in_force(input.cycle)) {
+        Some(_) if input.hierarchy.end_in(input.cycle).is_some() => end,
         // A renewal can continue it, which only the next close knows.
-        Some(contract)
-            if contract.until == Some(input.cycle.next()) && input.hierarchy.end_in(input.cycle).is_none() =>
-        {
-            end.filter(|end| *end < period.until)
-        }
+        Some(contract) if contract.until == Some(input.cycle.next()) => end.filter(|end| *end < period.until),
         Some(_) => end.filter(|end| *end <= period.until),
         None => Some(end.map_or(period.from, |end| end.min(period.from))),
     }

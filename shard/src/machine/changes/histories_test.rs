@@ -49,7 +49,9 @@ fn entries_bill_on_the_same_days_as_whole_versions_with_daily_runs() {
             xxh3_64_with_seed(&count.to_le_bytes(), seed) % below
         };
         let mut stores = [with_plans(), with_plans()];
-        stores.iter_mut().for_each(|store| store.contract(&format!(r#""clauses":[{VAT}]"#)));
+        // The wallet that a top-up opens has another scope in machine version 2.
+        let wallet = r#"{"id":"prepaid","mechanism":"prepayment","amount":"0","purchase":true}"#;
+        stores.iter_mut().for_each(|store| store.contract(&format!(r#""clauses":[{VAT},{wallet}]"#)));
         let [entries, versions] = &mut stores;
         let mut latest_change = Timestamp::FIRST;
         for number in 0..425 {
@@ -133,8 +135,8 @@ fn ten_thousand_top_ups_leave_a_short_contract() {
             let amount = if number == first { 168 - monthly } else { 1 };
             grant(&mut store, &top_up(&format!("order-{number}"), &amount.to_string())).unwrap();
         }
-        store.push(&month.to_string(), 13_600);
-        assert_eq!(store.close(&month.to_string()), money(&["0"]));
+        store.push(&month.to_string(), 16_600);
+        assert_eq!(store.close(&month.to_string()), money(&["30"]));
         store.store_old_cycles();
         month = month.next();
     }
@@ -147,11 +149,11 @@ fn ten_thousand_top_ups_leave_a_short_contract() {
         assert_eq!(grant(&mut store, &top_up(id, "2")), Err(Reason::VersionConflict));
     }
 
-    // Each month has left 167 - 136 - 30 in the wallet, so the last one costs 30 + 100 - 60.
+    // Each month has left 167 - 166 in the wallet, so the last one costs 30 + 100 - 60.
     change(&mut store, "2029-09-10", cancel()).unwrap();
     store.push("2029-09", 10_000);
     assert_eq!(store.close("2029-09"), money(&["70"]));
-    assert_eq!(billed(&store), 10_090 * Money::ONE.0);
+    assert_eq!(billed(&store), (60 * (167 + 30) + 70) * Money::ONE.0);
     store.recall("2029-05");
     let known = versions(&mut store);
     for bill in store.bodies.values().filter(|bill| bill.cycle >= cycle("2029-05")) {

@@ -124,6 +124,9 @@ impl History {
 
     /// Each lot that expires with something left must have one event, on its day.
     fn check_events(&mut self, today: Timestamp) {
+        while let Some((month, cause)) = self.store.due(&today.to_string()) {
+            assert_eq!(self.store.run_for(&month, cause), []);
+        }
         let due = self.store.shard.state.due(self.store.shard.stamp, usize::MAX);
         let is_due = due.iter().any(|due| due.step == DueStep::Expiries);
         let events = if is_due { self.store.raise_expiries() } else { Vec::new() };
@@ -160,7 +163,7 @@ fn days(count: i64) -> impl Iterator<Item = Timestamp> {
 
 #[test]
 fn every_cent_of_a_lot_is_drawn_refunded_expired_or_left() {
-    for seed in 0..40 {
+    for seed in crate::sample::seeds(200) {
         println!("seed {seed}");
         let (mut history, mut random) = (History::new(), Draw::new(seed));
         for today in days(150) {

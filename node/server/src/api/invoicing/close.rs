@@ -8,7 +8,7 @@ use std::time::Duration;
 use reckoner_raft::machine::Position;
 use reckoner_sdk::proto::{CloseReply, Freshness as WireFreshness};
 use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::rules::Rules;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::invoicing::cycle::{BillingRun, Late, Status};

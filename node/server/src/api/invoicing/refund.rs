@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use reckoner_sdk::proto::{CloseReply, RefundRequest};
-use reckoner_shard::base::id::{AccountId, ClauseId};
+use reckoner_shard::base::id::ClauseId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::rules::{Feature, supports};
@@ -13,9 +13,9 @@ use reckoner_shard::billing::invoicing::kind::{Cause, Kind, Refund};
 use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::machine::command::Command;
 use reckoner_shard::pricing::order::Stage;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use super::close::{made, read_upgraded};
+use super::close::{LOOK_INTERVAL, made, read_upgraded};
 use super::issued::{self, IssuedBillRow};
 use crate::api::customers::{amendment, texts};
 use crate::api::wire;
@@ -91,7 +91,17 @@ async fn return_to_wallet(
         let change = move || view.refund_to_wallet((&body, &documents), (&asked, now), blobs.as_ref());
         texts::on_worker(context, change).await
     };
-    let (Some(amount), _) = amendment::commit(context, (caller, root), prepare).await? else { return Ok(reply) };
+    let amount = loop {
+        match amendment::commit(context, (caller, root), &prepare).await {
+            Ok((Some(amount), _)) => break amount,
+            Ok((None, _)) => return Ok(reply),
+            // Other bills of the customer are being computed.
+            Err(ApiError::Refused(Refusal { reason: Reason::CloseOldestFirst, .. })) if Instant::now() < deadline => {
+                sleep(LOOK_INTERVAL).await
+            }
+            Err(error) => return Err(error),
+        }
+    };
     reply.returned_to_prepayment = Some(amount.digits(body.priced_in()));
 
     let id = asked.credit_id();

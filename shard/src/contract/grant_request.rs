@@ -9,10 +9,9 @@ use super::document_clause::CreditStage;
 use super::grants::{AutoTopUpDocument, TopUpDocument};
 use super::holdings::call_clause::{CallClause, CallKind};
 use super::holdings::entries::Holdings;
-use super::holdings::lots::WalletRules;
+use super::holdings::lots::{WalletRules, has_clause};
 use super::holdings::split::SplitContract;
 use super::past_grants::{GrantKey, PastGrants};
-use super::shared::document::TAX_RATES_CLAUSE;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, CycleOrDay, Timestamp};
@@ -204,11 +203,6 @@ impl ClauseGrant {
         let (id, text, effective) = (self.id.clone(), self.text.clone(), Some(CycleOrDay::Cycle(effective)));
         Ok(CallClause { id, text, effective, until, kind }.into_clause())
     }
-}
-
-/// The clause of the catalogue's tax rates always counts, because a grant with its id would switch later rates off.
-pub(super) fn has_clause(contract: &SplitContract, shared: &BTreeSet<String>, id: &str) -> bool {
-    id == TAX_RATES_CLAUSE || shared.contains(id) || contract.clauses().any(|clause| clause.id() == id)
 }
 
 /// A prepayment that a file defines takes its rule from that file, which would undo a call when it is applied again.

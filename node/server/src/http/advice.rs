@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 /// `C` stands for a customer's path, and `P` for a payer's. A longer command comes before its prefix.
-const ROUTES: [(&str, &str); 37] = [
+const ROUTES: [(&str, &str); 38] = [
     ("accounts list", "GET /v1/customers"),
     ("accounts show", "GET /v1/accounts/{account}"),
     ("bank place", "PUT /v1/bank/entries/{entry}"),
@@ -21,6 +21,7 @@ const ROUTES: [(&str, &str); 37] = [
     ("cluster nodes list", "GET /v1/cluster"),
     ("cluster shards list", "GET /v1/cluster"),
     ("cluster status", "GET /v1/cluster"),
+    ("customers credit", "POST C/credits"),
     ("customers end", "POST C/end"),
     ("customers erase", "POST C/erase"),
     ("customers update", "PATCH C/profile"),

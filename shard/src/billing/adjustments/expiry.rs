@@ -5,14 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::id::ClauseId;
 use crate::base::money::Money;
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::billing::draft::{Draft, change_of};
 use crate::billing::input::FoldInput;
 use crate::billing::open_items::balances::{Balances, amount_of};
 use crate::contract::balance::BalanceKind::{
-    self, Breakage, Expiry, Forfeited, LotAmount, Prepayment, Purchase, Refunded, RefundedUse, ReversedUse,
+    self, Expiry, Forfeited, LotAmount, Prepayment, Purchase, Refunded, RefundedUse,
 };
 use crate::contract::balance::{BalanceKey, escaped};
 use crate::contract::terms::{Clause, Mechanism};
@@ -99,27 +98,4 @@ fn kept_until(input: &FoldInput<'_>, id: &str, drafts: &[Draft<'_>]) -> Timestam
     let paid = keys.filter(|key| key.paid().is_some_and(|(_, funder)| funder == Some(BalanceKey::new(Prepayment, id))));
     let ends = paid.filter_map(|key| Some(key.period?.until.cycle()));
     ends.fold(input.cycle, CycleId::max).next().start()
-}
-
-/// Deletes the balances that no cycle from `open` on looks at.
-pub(in crate::billing) fn drop_finished(balances: &mut Balances, open: CycleId) {
-    let mut lots = BTreeSet::new();
-    for (key, _) in balances.extract_if(.., |key, _| key.is_over(open)) {
-        match key.kind {
-            Expiry => drop(lots.insert(key.of.to_string())),
-            Breakage => lots.extend(key.valued().map(|(id, _)| id)),
-            _ => {}
-        }
-    }
-    if lots.is_empty() {
-        return;
-    }
-    for id in lots.iter().filter_map(|id| ClauseId::new(id).ok()) {
-        balances.remove(&BalanceKey::prepaid_shortfalls(&id));
-    }
-    balances.retain(|key, _| match key.kind {
-        _ if key.period.is_some() => true,
-        Prepayment | Purchase | Refunded | RefundedUse | Forfeited | ReversedUse => !lots.contains(&*key.of),
-        _ => key.valued().is_none_or(|(id, _)| !lots.contains(&id)),
-    });
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::envelope::Envelope;
+use super::finished_balances::drop_finished;
 use super::kind::{Cause, Kind};
 use super::schedule::ScheduleProgress;
 use crate::account::document::{Close, Grace};
@@ -14,7 +15,6 @@ use crate::base::id::{AccountId, Currency};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
-use crate::billing::adjustments::expiry::drop_finished;
 use crate::contract::balance::BalanceKey;
 use crate::usage::counter::CYCLES_AHEAD_MAX;
 

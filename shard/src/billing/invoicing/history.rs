@@ -7,10 +7,10 @@
 use std::sync::Arc;
 
 use super::cycle::{CarryForward, Cycles, IssuedBill, LadderPostings, OffCycleBills, Posting, post};
+use super::finished_balances::drop_finished;
 use super::kind::Cause;
 use crate::base::hash::Hash;
 use crate::base::time::{CycleId, Timestamp, YEAR};
-use crate::billing::adjustments::expiry::drop_finished;
 
 /// Closed cycles that stay in memory before machine version 4.
 pub const RECENT_CYCLES: usize = 2;

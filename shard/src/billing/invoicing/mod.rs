@@ -8,6 +8,7 @@ mod cutoff;
 pub mod cycle;
 pub mod difference;
 pub(crate) mod envelope;
+mod finished_balances;
 pub mod history;
 pub mod kind;
 pub mod one_off;

@@ -13,8 +13,8 @@ use crate::base::time::{CycleId, CycleOrDay, Timestamp};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::document::ClauseDocument;
 use crate::contract::document_clause::PrepaymentDocument;
-use crate::contract::grant_request::has_clause;
 use crate::contract::past_grants::GrantKey;
+use crate::contract::shared::document::TAX_RATES_CLAUSE;
 use crate::pricing::lifetime::Lifetime;
 use crate::pricing::sign_up::SignUpDocument;
 
@@ -142,6 +142,11 @@ impl Holdings {
             GrantKey::of_top_up(&top_up.id, &wallets[&top_up.prepayment], top_up.amount.parse().unwrap_or_default())
         }))
     }
+}
+
+/// The clause of the catalogue's tax rates always counts, because a grant with its id would switch later rates off.
+pub(crate) fn has_clause(contract: &SplitContract, shared: &BTreeSet<String>, id: &str) -> bool {
+    id == TAX_RATES_CLAUSE || shared.contains(id) || contract.clauses().any(|clause| clause.id() == id)
 }
 
 fn as_prepayment(clause: &ClauseDocument) -> Option<&PrepaymentDocument> {

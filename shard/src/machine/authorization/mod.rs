@@ -12,6 +12,7 @@ pub mod rater;
 pub mod round;
 pub mod screening;
 pub mod totals;
+pub mod wallet_balances;
 pub mod wallets;
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use reckoner_shard::billing::plans::plan_terms::User;
 use reckoner_shard::machine::authorization::call::{AuthorizationCall, Denial};
 use reckoner_shard::machine::authorization::rater::{CycleStanding, Rater, Remainder};
 use reckoner_shard::machine::authorization::round::Decision;
-use reckoner_shard::machine::authorization::wallets::WalletBalance;
+use reckoner_shard::machine::authorization::wallet_balances::WalletBalance;
 use reckoner_shard::pricing::catalogue::SkuIndex;
 
 pub(super) fn reply(call: &AuthorizationCall, decision: Decision<Vec<AllowanceRow>>) -> AuthorizeReply {

@@ -169,6 +169,14 @@ class Wallets(SharedClockTest):
         self.assertEqual(self.books()[1:], [0, 40])
         self.verify("2026-01", "2026-02")
 
+    def test_a_second_refund_returns_all_that_is_unspent(self):
+        self.sign_up("acme")
+        self.top_up(100)
+        self.top_up(50)
+        self.use(110)
+        notes = [self.refund(1, amount, reason)["bills"][0] for amount, reason in [(12, "part"), (120, "rest")]]
+        self.assertEqual(([note["payable"] for note in notes], self.credit_left("acme")), (["-12.00", "-36.00"], 0))
+
     def test_the_credit_of_an_ended_customer_is_earned_when_it_expires(self):
         self.sign_up("acme")
         self.top_up(100, expires_after="2 months")

@@ -65,7 +65,7 @@ pub(in crate::billing) fn issue(
         chosen.as_ref().is_none_or(|items| items.contains(&item_key(key))) && fee.as_ref().is_none_or(|fee| fee == key)
     });
     let bought = purchases(billed, posted)?;
-    let spent = limit_purchases(&mut gross, (&bought, &items.charges), asked, unit);
+    let spent = limit_purchases(&mut gross, (billed, &open), (&bought, &items.charges), (asked, unit))?;
     let is_limited = chosen.is_some() || gross.is_empty() || spent > 0;
     let most = if is_limited { left.min(unit.round(gross.values().sum())) } else { left };
     let amount = asked.amount.0.min(most);

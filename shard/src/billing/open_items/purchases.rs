@@ -1,6 +1,6 @@
 //! The limit and the postings of a credit note for the purchase of a prepayment.
 
-use super::amounts::{ByCharge, MinorUnit, scaled};
+use super::amounts::{Amounts, ByCharge, MinorUnit, priced, scaled};
 use super::balances::Balances;
 use super::charges::Charges;
 use crate::base::money::Money;
@@ -44,23 +44,25 @@ pub(super) fn limit_of(asked: &Refund, balance: &BalanceKey) -> Option<Money> {
     asked.unspent.iter().find(|(clause, _)| *clause.as_str() == *balance.of).map(|(_, amount)| *amount)
 }
 
-/// Lowers the open `gross` amounts of purchases to their unspent parts, and returns the sum that it takes off. `bought`
-/// is the result of [`purchases`].
+/// Lowers the `gross` amounts of the `open` purchases of a bill to their unspent parts, and returns the sum that it
+/// takes off. `bought` is the result of [`purchases`]. `None` on overflow.
 pub(super) fn limit_purchases(
     gross: &mut ByCharge,
+    (billed, open): (&BillBody, &Amounts),
     (bought, charges): (&[(BalanceKey, Money)], &Charges),
-    asked: &Refund,
-    unit: MinorUnit,
-) -> i128 {
+    (asked, unit): (&Refund, MinorUnit),
+) -> Option<i128> {
     let mut spent = 0;
-    for [(key, unused), (_, used)] in bought.as_chunks().0 {
+    for [(key, unused), _] in bought.as_chunks().0 {
         let Some(limit) = limit_of(asked, key) else { continue };
-        let (unspent, whole) = (limit.min(*unused).0.max(0), unused.0 + used.0);
-        for charge in charges.of_balance(&BalanceKey::new(BalanceKind::Purchase, &key.of)).filter(|_| unspent < whole) {
-            let Some(open) = gross.get_mut(charge).filter(|open| **open > 0) else { continue };
-            let most = unit.clean(scaled(*open, unspent, whole)) / unit.0 * unit.0;
-            (spent, *open) = (spent + *open - most, most);
+        let purchase = BalanceKey::new(BalanceKind::Purchase, &key.of);
+        let whole = priced(billed, charges.of_balance(&purchase).map(|charge| open.net_of(charge)).sum())?.0;
+        let unspent = limit.min(*unused).0.max(0);
+        for charge in charges.of_balance(&purchase).filter(|_| unspent < whole) {
+            let Some(amount) = gross.get_mut(charge).filter(|amount| **amount > 0) else { continue };
+            let most = unit.clean(scaled(*amount, unspent, whole)) / unit.0 * unit.0;
+            (spent, *amount) = (spent + *amount - most, most);
         }
     }
-    spent
+    Some(spent)
 }

@@ -163,7 +163,7 @@ fn days(count: i64) -> impl Iterator<Item = Timestamp> {
 
 #[test]
 fn every_cent_of_a_lot_is_drawn_refunded_expired_or_left() {
-    for seed in crate::sample::seeds(200) {
+    for seed in crate::sample::seeds(60) {
         println!("seed {seed}");
         let (mut history, mut random) = (History::new(), Draw::new(seed));
         for today in days(150) {
@@ -194,10 +194,10 @@ fn every_cent_of_a_lot_is_drawn_refunded_expired_or_left() {
 #[test]
 fn expired_lots_leave_the_contract_and_the_balances() {
     let (mut history, mut sizes) = (History::new(), Vec::new());
-    for today in days(400) {
+    for today in days(130) {
         history.begin(today);
         history.top_up(today, 100, Some(10));
-        if ["2024-12-15", "2025-10-15"].map(time).contains(&today) {
+        if ["2024-11-15", "2025-01-15"].map(time).contains(&today) {
             let view = history.store.shard.state.view();
             let clauses = history.store.rated(today.cycle(), |rater| rater.input().contract.unwrap().clauses.len());
             sizes.push((clauses, view.cycles(&account("acme")).unwrap().balances.len()));

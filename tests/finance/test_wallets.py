@@ -177,6 +177,18 @@ class Wallets(SharedClockTest):
         notes = [self.refund(1, amount, reason)["bills"][0] for amount, reason in [(12, "part"), (120, "rest")]]
         self.assertEqual(([note["payable"] for note in notes], self.credit_left("acme")), (["-12.00", "-36.00"], 0))
 
+    def test_a_bill_goes_back_to_the_wallet_only_once(self):
+        self.sign_up("acme")
+        self.top_up(20)
+        for calls in (20, 100):
+            self.use(calls)
+            self.node.run("bills issue --customer acme --cycle 2026-01")
+        # The returned 20 pay for the later calls.
+        for _ in range(2):
+            self.assertEqual(self.refund(2, 500, "outage")["returned_to_prepayment"], "20.00")
+        self.refund(2, 500, "again", exit_code=1)
+        self.assertEqual((self.billed("acme"), self.credit_left("acme")), ([24, 0, 120, -24], 0))
+
     def test_the_credit_of_an_ended_customer_is_earned_when_it_expires(self):
         self.sign_up("acme")
         self.top_up(100, expires_after="2 months")

@@ -35,6 +35,7 @@ const DOCUMENTS = [
     prices: [
       { id: "calls", model: "per_unit", rate: "0.10", changes: [{ from: `${monthsAgo(-1)}-15`, rate: "0.12" }] },
     ],
+    sign_up: { prepaid_expires_after: "12 months" },
     self_service: {
       plans: ["starter", "team"],
       max_seats: 20,
@@ -127,6 +128,7 @@ describe("self-service", { skip }, () => {
     await finish(page, "Pay and add credit", /EUR\s50.00 was added to your credit/);
     await use("acme", "75", new Date().toISOString());
     await shows(page, "Credit left", /EUR\s42.50/); // 50 - 75 * 0.10
+    await page.getByText(/42.50 EUR expire on \d+ \w+ 20\d\d/).waitFor();
     await look(page, "own-page");
   });
 
@@ -138,10 +140,10 @@ describe("self-service", { skip }, () => {
     await field(page.getByRole("dialog"), "Seats").fill("21");
     await page.getByText("must be from 1 to 20").waitFor();
     await field(page.getByRole("dialog"), "Seats").fill("3");
-    // On the first day: (3 * 30 - 20 - 50 of credit) * 1.2. The usage is billed when the cycle closes.
-    await page.getByText(/You pay EUR\s24.00 now/).waitFor();
+    // On the first day: (3 * 30 - 20) * 1.2. The credit pays only for usage.
+    await page.getByText(/You pay EUR\s84.00 now/).waitFor();
     await look(page, "own-plan");
-    await finish(page, "Confirm", /charged EUR\s24.00/);
+    await finish(page, "Confirm", /charged EUR\s84.00/);
     await shows(page, "Plan", /team3 seats/);
 
     await button(page, "Edit address…").click();
@@ -201,7 +203,7 @@ describe("self-service", { skip }, () => {
       await finish(page, name, answer);
     };
     await submit("Top up…", { Amount: "25" }, "Top up", "was added");
-    await page.getByRole("row", { name: /^Prepaid credit 25.00/ }).waitFor();
+    await page.getByRole("row", { name: /^Prepaid credit 25.00 EUR expire on/ }).waitFor();
     await submit("Grant coupon…", { Discount: "10", Description: "launch" }, "Grant coupon", "was granted");
     const { clauses } = (await node.call(of("elm", "documents"))).contracts.at(-1).document;
     assert.deepEqual([clauses.at(-1).percent, clauses.at(-1).until], ["10", monthsAgo(-1)]);

@@ -20,8 +20,12 @@ use crate::pricing::selector::PatternTexts;
 impl Refund {
     /// The id of the credit that returns it to a prepayment. A repeated request has the same one.
     pub fn credit_id(&self) -> String {
-        let request = format!("{}\n{}\n{}", self.payer, self.number, self.reference);
-        format!("refund-{}-{:08x}", self.number, xxh3_64(request.as_bytes()) as u32)
+        format!("{}{:08x}", self.credit_prefix(), xxh3_64(self.reference.as_bytes()) as u32)
+    }
+
+    /// The start of the ids of all such credits for its bill.
+    pub(crate) fn credit_prefix(&self) -> String {
+        format!("refund-{}-{:08x}", self.number, xxh3_64(self.payer.as_str().as_bytes()) as u32)
     }
 
     /// Its amount in the catalogue's currency.
@@ -31,13 +35,14 @@ impl Refund {
 }
 
 /// The credit for the part of a request that a prepayment has paid, or `None` if there is none. `documents` are all
-/// those of the payer's cycle, and `is_valid` says whether a prepayment can still be spent.
+/// those of the payer's cycle, and earlier requests have `returned` an amount of the bill. `is_valid` says whether a
+/// prepayment can still be spent.
 ///
 /// # Errors
 /// The amount has no prepayment to go back to.
 pub(crate) fn wallet_refund(
     (billed, documents): (&BillBody, &[BillBody]),
-    asked: &Refund,
+    (asked, returned): (&Refund, Money),
     is_valid: &dyn Fn(&ClauseId) -> bool,
 ) -> Result<Option<WalletRefund>, Refusal> {
     let Ok(chosen) = chosen_charges(billed, asked) else { return Ok(None) };
@@ -51,7 +56,9 @@ pub(crate) fn wallet_refund(
     }
 
     // Earlier refunds and corrections have lowered the cycle's sums.
-    paid.retain(|_, sums| sums[0].min(sums[1]) > 0);
+    // A returned amount can raise them again, by paying charges that another bill has asked in money.
+    let most = Money(payments(billed).map(|(.., amount)| amount).sum::<i128>() - returned.0);
+    paid.retain(|_, sums| sums[0].min(sums[1]).min(most.0) > 0);
     let Some(((first, _), _)) = paid.first_key_value() else { return Ok(None) };
     let (first, rejected) = (*first, |why: String| {
         let detail = format!("{why}; grant the amount with 'customers credit' instead");
@@ -77,7 +84,7 @@ pub(crate) fn wallet_refund(
         payer: PatternTexts(vec![billed.payer.to_string()]),
         ..ScopeDocument::default()
     };
-    let amount = asked.priced(billed).min(open);
+    let amount = asked.priced(billed).min(open).min(most);
     Ok(Some(WalletRefund { id: asked.credit_id(), text: asked.reason.clone(), cycle: billed.cycle, scope, amount }))
 }
 

@@ -37,10 +37,16 @@ impl View {
             let lasts = |clause: &Clause| clause.end(calendar).is_none_or(|end| now < end);
             current.iter().any(|clause| clause.id == *id && lasts(clause))
         };
-        let refund = wallet_refund((billed, documents), asked, &is_valid);
+        let (prefix, of_cycle) = (asked.credit_prefix(), clauses(billed.cycle)?);
+        let granted = |start: &str| {
+            let credits = of_cycle.iter().filter(|clause| clause.id.as_str().starts_with(start));
+            let amounts = credits
+                .filter_map(|clause| clause.amount_of(&BalanceKey::new(BalanceKind::Credit, clause.id.as_str())));
+            amounts.reduce(|sum, amount| Money(sum.0 + amount.0))
+        };
+        let refund = wallet_refund((billed, documents), (asked, granted(&prefix).unwrap_or_default()), &is_valid);
 
-        let credit = BalanceKey::new(BalanceKind::Credit, &asked.credit_id());
-        let Some(known) = clauses(billed.cycle)?.iter().find_map(|clause| clause.amount_of(&credit)) else {
+        let Some(known) = granted(&asked.credit_id()) else {
             let Some(refund) = refund? else { return Ok((None, None)) };
             let (amount, request) = (refund.amount, ChangeRequest::WalletRefund(refund));
             let mut proposal = self.propose(root, (request, &[]), billed.cycle, blobs)?;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use reckoner_server::base::clock::{Clock, SystemClock};
-use reckoner_shard::base::time::Timestamp;
+use reckoner_core::base::time::Timestamp;
+use reckoner_runtime::clock::{Clock, SystemClock};
 
 /// How often a node reads the file.
 const INTERVAL: Duration = Duration::from_millis(100);

@@ -12,7 +12,7 @@ use reckoner_bench::scenario::{
 };
 use reckoner_bench::workload::Shape;
 use reckoner_bench::{nodes, report, server};
-use reckoner_shard::base::time::Timestamp;
+use reckoner_core::base::time::Timestamp;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -252,7 +252,7 @@ enum Scenario {
 }
 
 fn main() -> Result<()> {
-    reckoner_server::base::workers::runtime()?.block_on(start())
+    reckoner_runtime::workers::runtime()?.block_on(start())
 }
 
 async fn start() -> Result<()> {

@@ -7,10 +7,10 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use reckoner_runtime::config::Config;
+use reckoner_runtime::datadir::DataDir;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{CreateTokenRequest, Grant, Role};
-use reckoner_server::base::config::Config;
-use reckoner_server::base::datadir::DataDir;
 use reckoner_server::local;
 use reckoner_server::node::Node;
 use reckoner_server::start::environment::Environment;
@@ -29,7 +29,7 @@ pub const RETURN_MAX: Duration = Duration::from_secs(900);
 /// Runs a node until it is killed or told to stop by a signal. The first line on standard output names its address;
 /// what `RECKONER_LOG` asks for goes to standard error.
 pub async fn serve(folder: &Path, listen: &str, join: Vec<String>, payment_provider: Option<String>) -> Result<()> {
-    reckoner_server::base::logging::start("error");
+    reckoner_runtime::logging::start("error");
     let config =
         Config { data_dir: folder.to_owned(), listen: listen.to_owned(), join, payment_provider, ..Config::default() };
     let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;

@@ -7,9 +7,9 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
-use reckoner_server::base::clock::{Clock, RuntimeClock};
+use reckoner_core::base::time::Timestamp;
+use reckoner_runtime::clock::{Clock, RuntimeClock};
 use reckoner_server::local::{self, LocalCluster, LocalConfig};
-use reckoner_shard::base::time::Timestamp;
 
 /// The word that starts a server instead of a scenario.
 pub const SERVER: &str = "server";

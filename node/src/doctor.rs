@@ -7,19 +7,20 @@ use std::time::{Duration, Instant};
 
 use reckoner_cli::Exit;
 use reckoner_cli::output::Out;
+use reckoner_cluster::peers::cluster_time::APART_MAX;
 use reckoner_raft::store::disk::Room;
+use reckoner_runtime::clock::{Clock as _, SystemClock};
+use reckoner_runtime::config::{Config, Flags};
+use reckoner_runtime::datadir::DataDir;
+use reckoner_runtime::host::{memory, process};
+use reckoner_runtime::internal::HelloRequest;
+use reckoner_runtime::internal::rpc::internal;
+use reckoner_runtime::net::CONNECTIONS_MAX;
+use reckoner_runtime::tls;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::{Error, NO_CLUSTER};
 use reckoner_sdk::trust::credentials::Credentials;
 use reckoner_sdk::trust::secret::Secret;
-use reckoner_server::base::clock::{Clock as _, SystemClock};
-use reckoner_server::base::config::{Config, Flags};
-use reckoner_server::base::datadir::DataDir;
-use reckoner_server::base::internal::HelloRequest;
-use reckoner_server::base::internal::rpc::internal;
-use reckoner_server::base::net::CONNECTIONS_MAX;
-use reckoner_server::base::{memory, process, tls};
-use reckoner_server::peers::cluster_time::APART_MAX;
 use serde::Serialize;
 use tonic_types::StatusExt as _;
 

@@ -10,18 +10,19 @@ use std::time::Duration;
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use reckoner_cli::output::Out;
 use reckoner_cli::{self as cli, Exit, Globals};
+use reckoner_cluster::routing::identity_check::Fenced;
+use reckoner_core::base::time::SECOND;
+use reckoner_integrations::sandbox::{self, SandboxArguments};
 use reckoner_node::doctor;
 use reckoner_node::offline::{self, NodeCommand};
+use reckoner_runtime::clock::{Clock as _, SystemClock};
+use reckoner_runtime::config::{Config, Flags};
+use reckoner_runtime::datadir::DataDirError;
+use reckoner_runtime::host::memory;
+use reckoner_runtime::logging;
 use reckoner_sdk::task;
-use reckoner_server::base::clock::{Clock as _, SystemClock};
-use reckoner_server::base::config::{Config, Flags};
-use reckoner_server::base::datadir::DataDirError;
-use reckoner_server::base::{logging, memory};
 use reckoner_server::node::{Node, StartError};
-use reckoner_server::outside::sandbox::{self, SandboxArguments};
-use reckoner_server::routing::identity_check::Fenced;
 use reckoner_server::start::joining::JoinError;
-use reckoner_shard::base::time::SECOND;
 use rustix::fs::Mode;
 use sd_notify::NotifyState;
 use tokio::time::Instant;
@@ -38,8 +39,8 @@ const READY_INTERVAL: Duration = Duration::from_secs(5);
 /// Logs are for whoever runs the node: standard error, warnings and the node's own words unless RECKONER_LOG says more.
 /// The log's engine warns of corruption after each kill, when all it cuts off is a write that nobody was answered;
 /// damage is looked for before it opens (`raft/src/store/tail.rs`).
-const LOG_DEFAULT: &str =
-    "warn,reckoner_node=info,reckoner_server=info,reckoner_raft=info,openraft=error,raft_engine=error";
+const LOG_DEFAULT: &str = "warn,reckoner_node=info,reckoner_server=info,reckoner_cluster=info,reckoner_integrations=info,\
+     reckoner_runtime=info,reckoner_raft=info,openraft=error,raft_engine=error";
 
 /// Meter usage, issue bills and collect payments with Reckoner, a usage-based billing engine.
 #[derive(Parser)]
@@ -153,7 +154,7 @@ fn main() -> ExitCode {
         Ok(arguments) => arguments,
         Err(exit) => return exit.into(),
     };
-    let runtime = match reckoner_server::base::workers::runtime() {
+    let runtime = match reckoner_runtime::workers::runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
             eprintln!("reckoner: cannot start the async runtime: {error}");

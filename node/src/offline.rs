@@ -8,8 +8,7 @@ use reckoner_cli::admin::backup::{BackupChoice, report_loss};
 use reckoner_cli::output::{Out, shell_word};
 use reckoner_cli::{Exit, Globals};
 use reckoner_files::backup::check::Backup;
-use reckoner_server::base::config::LISTEN;
-
+use reckoner_runtime::config::LISTEN;
 use reckoner_server::offline::recover::{self, Report};
 use reckoner_server::offline::restore::{check_empty, restore};
 

@@ -1,15 +1,10 @@
-//! The domain of Reckoner: counters, prices, bills. A pure, synchronous machine: `(state, stamped entry, the blobs it
-//! names) -> outcomes`. It knows no Raft, no async runtime, no disk and no clock; the same log gives the same bytes.
+//! The state machine of a shard: `(state, stamped entry, the blobs it names) -> outcomes`. It has no Raft, async
+//! runtime, disk or clock, so the same log gives the same bytes.
 
-pub mod account;
-pub mod base;
-pub mod billing;
-pub mod books;
-pub mod contract;
 pub mod machine;
-pub mod placement;
-pub mod pricing;
-pub mod usage;
+
+// The types that commands and their results are made of.
+pub use reckoner_core::{base, usage};
 
 #[cfg(test)]
 #[path = "../../tests/support/sample.rs"]

@@ -120,7 +120,7 @@ def product_code(*folders: Path) -> Iterator[str]:
 
 def literal_names(source: Path) -> Iterator[Name]:
     """Names that only the source declares: variables, metrics, and the paths that no API description has."""
-    for code in product_code(*source.glob("client/*/src"), source / "node/src", source / "node/server/src"):
+    for code in product_code(*source.glob("client/*/src"), source / "node/src", *source.glob("node/*/src")):
         variables = re.findall(r'(?<=")[A-Z_]+(?=")|(?<=\benv\.)[A-Z_]+', code)
         yield from (("variable", name) for name in variables if re.match(r"(RECKONER|OTEL|AWS)_|.*_PROXY$", name))
         if "prometheus" in code:
@@ -196,6 +196,7 @@ def rust_names(source: Path) -> Iterator[str]:
     for library in [
         *source.glob("client/src/lib.rs"),
         *source.glob("client/*/src/lib.rs"),
+        *source.glob("shard/core/src/lib.rs"),
         source / "shard/src/lib.rs",
     ]:
         crate = re.findall(r'name = "(.*)"', (library.parents[1] / "Cargo.toml").read_text())[0]
@@ -205,7 +206,7 @@ def rust_names(source: Path) -> Iterator[str]:
         paths |= {alias, *(alias + path.removeprefix(target) for path in paths if path.startswith(f"{target}::"))}
     yield from paths
 
-    for code in product_code(source / "client/sdk/src", source / "shard/src"):
+    for code in product_code(source / "client/sdk/src", source / "shard/core/src", source / "shard/src"):
         for header, body in re.findall(r"(?ms)^((?:pub struct|pub enum|impl)\b[^\n]*) \{$(.*?)^\}", code):
             owner = re.findall(r"\w+", re.sub(r"<.*?>", "", header))[-1]
             member = r"([A-Z]\w*)" if header.startswith("pub enum") else r"pub (?:async |const )*(?:fn )?(\w+)"

@@ -14,7 +14,7 @@ from harness import ROOT, Failure, Installation
 
 EXAMPLE = ROOT / "examples/rust-producer"
 
-OUR_PACKAGES = {"reckoner-proto", "reckoner-sdk", "reckoner-shard"}
+OUR_PACKAGES = {"reckoner-core", "reckoner-proto", "reckoner-sdk"}
 
 # Packages for PDF, fonts, Excel, Parquet and terminals.
 UNWANTED = re.compile(

@@ -30,9 +30,8 @@ class Checkout(unittest.TestCase):
 
     def test_a_rename_in_the_sources_fails_until_it_is_announced(self) -> None:
         source = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        for folder in ["client", "node/server/src", "shard/src"]:
+        for folder in ["client", "node/runtime/src", "node/server/src", "shard"]:
             shutil.copytree(ROOT / folder, source / folder, ignore=shutil.ignore_patterns("node_modules", "target"))
-        shutil.copy(ROOT / "shard/Cargo.toml", source / "shard")
         renames = [
             ("client/openapi.json", '"/v1/plans', "route", "GET /v1/plans"),
             ("client/openapi.json", '"payable', "key", "BillDetail.payable"),
@@ -42,7 +41,7 @@ class Checkout(unittest.TestCase):
             ("client/sdk/src/trust/credentials.rs", "    Token", "rust", "Credentials::Token"),
             ("client/sdk/src/lib.rs", "pub mod client", "rust", "reckoner_sdk::client::Client"),
             ("node/server/src/api/admin/metrics.rs", '"reckoner_ready', "metric", "reckoner_ready"),
-            ("node/server/src/base/logging.rs", '"RECKONER_LOG_FORMAT', "variable", "RECKONER_LOG_FORMAT"),
+            ("node/runtime/src/logging.rs", '"RECKONER_LOG_FORMAT', "variable", "RECKONER_LOG_FORMAT"),
         ]
         for path, text, _, _ in renames:
             (source / path).write_text((source / path).read_text().replace(text, f"{text}2"))

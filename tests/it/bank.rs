@@ -1,8 +1,8 @@
 //! Direct debits leave in a file that can be asked for again, and statements book each entry once, however they come.
 
 use futures::future::try_join_all;
+use reckoner_integrations::bank::pain;
 use reckoner_sdk::proto::{ImportStatementRequest, PutBankFileRequest, PutOpeningRequest};
-use reckoner_server::bank::pain;
 use reckoner_tests::shop::{Shop, eventually};
 use reckoner_tests::skip;
 use serde_json::json;

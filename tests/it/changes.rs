@@ -4,16 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use reckoner_server::base::injected_bug::InjectedBug;
+use reckoner_cluster::metadata::command as meta;
+use reckoner_cluster::metadata::command::Register;
+use reckoner_cluster::peers::blobs;
+use reckoner_cluster::routing::shard_client;
+use reckoner_core::base::id::ShardId;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_files::source::completion;
+use reckoner_runtime::injected_bug::InjectedBug;
 use reckoner_server::local::{LocalCluster, LocalConfig};
-use reckoner_server::peers::blobs;
-use reckoner_server::routing::shard_client;
 use reckoner_server::start::environment::Environment;
-use reckoner_server::tables::command::{self as meta, Register};
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::base::rules::MACHINE_VERSION;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
-use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_tests::cli::reckoner;
 use reckoner_tests::push::set_up;
 use reckoner_tests::shop::eventually;
@@ -32,7 +34,7 @@ async fn the_remains_of_a_failed_job_are_reported_and_then_removed() -> Result<(
 
     let context = cluster.node(1).context("it runs")?.context().clone();
     let name = context.meta.state().catalogues()[0].name.clone();
-    let mut document = client.newest_catalogue(&name.parse()?).await?.context("it was applied")?;
+    let mut document = completion::newest_catalogue(client, &name.parse()?).await?.context("it was applied")?;
     document.effective = document.effective.next();
     let rejected = Catalogue::compile(&document).unwrap();
     blobs::keep(&context, vec![(rejected.hash, document.canonical().into())]).await.unwrap();

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
+use reckoner_core::base::id::{AccountId, ShardId};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_rating::invoicing::cycle::Status;
+use reckoner_runtime::clock::ManualClock;
+use reckoner_runtime::config::Config;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto;
-use reckoner_server::base::clock::ManualClock;
-use reckoner_server::base::config::Config;
 use reckoner_server::local::{LocalCluster, LocalConfig};
-use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::invoicing::cycle::Status;
 use reckoner_tests::push::{self, CYCLE, Producer, ROOT, document};
 use serde_json::json;
 

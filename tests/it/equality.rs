@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
+use reckoner_core::base::id::ShardId;
+use reckoner_core::placement::slot_of;
 use reckoner_raft::types::{GroupId, NodeId};
+use reckoner_runtime::config::Config;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{ShardCheck, StatusReply};
-use reckoner_server::base::config::Config;
 use reckoner_server::local::{LocalCluster, LocalConfig};
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::placement::slot_of;
-use reckoner_tests::cluster_bugs::ClusterBug;
-use reckoner_tests::corrupting_store::CorruptingSnapshots;
+use reckoner_tests::faults::cluster_bugs::ClusterBug;
+use reckoner_tests::faults::corrupting_store::CorruptingSnapshots;
 use reckoner_tests::push::{Producer, ROOT, counted, set_up, units_through};
 use reckoner_tests::replicas::replicas_agree;
 

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reckoner_cli::Exit;
+use reckoner_core::base::hash::hex;
+use reckoner_core::base::money::Money;
 use reckoner_files::bundle::Bundle;
-use reckoner_server::base::clock::ManualClock;
+use reckoner_runtime::clock::ManualClock;
 use reckoner_server::local::{LocalCluster, LocalConfig};
-use reckoner_shard::base::hash::hex;
-use reckoner_shard::base::money::Money;
 use reckoner_tests::cli::reckoner;
 use reckoner_tests::push::{CYCLE, Producer, ROOT, document, set_up};
 use serde_json::json;

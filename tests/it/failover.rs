@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use reckoner_server::base::config::Config;
+use reckoner_core::base::id::ShardId;
+use reckoner_core::placement::{ShardMap, slot_of};
+use reckoner_runtime::config::Config;
 use reckoner_server::local::{LocalCluster, LocalConfig};
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::placement::{ShardMap, slot_of};
 use reckoner_tests::push::{Producer, ROOT, counted, set_up, units_through};
 use reckoner_tests::replicas::replicas_agree;
 

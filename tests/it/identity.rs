@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use reckoner_raft::types::NodeId;
+use reckoner_runtime::config::Config;
 use reckoner_sdk::proto::SetNodeRequest;
-use reckoner_server::base::config::Config;
 use reckoner_server::local::{self, LocalCluster, LocalConfig};
 use reckoner_server::node::{Node, StartError};
 use reckoner_tests::push::{Producer, counted, set_up, units_through};

@@ -6,12 +6,12 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use reckoner_core::base::id::ShardId;
+use reckoner_runtime::config::Config;
 use reckoner_sdk::client::Client;
-use reckoner_server::base::config::Config;
 use reckoner_server::local::{self, LocalCluster, LocalConfig};
 use reckoner_server::node::Node;
 use reckoner_server::offline::recover::{examine, recover};
-use reckoner_shard::base::id::ShardId;
 use reckoner_tests::replicas::replicas_agree;
 use reckoner_tests::roots::{Pusher, bills, close, counted, estimates, expected, set_up};
 

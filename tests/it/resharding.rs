@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use reckoner_core::base::id::ShardId;
 use reckoner_files::backup::check::Backup;
 use reckoner_files::backup::take::take;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::set_layout_request::Change;
 use reckoner_sdk::proto::{CustomerRow, ImportRequest, SetLayoutRequest};
 use reckoner_server::local::{LocalCluster, LocalConfig};
-use reckoner_shard::base::id::ShardId;
 use reckoner_tests::replicas::replicas_agree;
 use reckoner_tests::roots::{Pusher, apply, bills, close, counted, expected, hierarchy, root, set_up};
 

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use reckoner_cluster::background::admin::document_sweep::sweep;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_runtime::clock::ManualClock;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto;
-use reckoner_server::base::clock::ManualClock;
-use reckoner_server::drive::admin::document_sweep::sweep;
 use reckoner_server::local::{LocalCluster, LocalConfig};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Money;
 use reckoner_tests::push::{CYCLE, Producer, ROOT, counted, set_clocks, set_up, units_through};
 
 const PATIENCE: Duration = Duration::from_secs(60);

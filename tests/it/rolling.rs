@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use reckoner_core::base::id::{AccountId, ShardId};
 use reckoner_sdk::client::Client;
 use reckoner_server::local::{LocalCluster, LocalConfig};
-use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_tests::replicas::replicas_agree;
 use reckoner_tests::roots::{Pusher, counted, expected, root, roots, set_up};
 

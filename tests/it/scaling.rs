@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use reckoner_cluster::store::bills::BillStore;
+use reckoner_core::base::id::ShardId;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::content::ContentId;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{ListAccountsRequest, SetNodeRequest};
 use reckoner_server::local::{LocalCluster, LocalConfig};
-use reckoner_server::store::bills::BillStore;
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_tests::push::{CYCLE, Producer, counted, document, set_up, units_through};
 use reckoner_tests::replicas::replicas_agree;
 use serde_json::json;

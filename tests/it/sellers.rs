@@ -5,15 +5,15 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use reckoner_core::base::id::ShardId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::slot_of;
 use reckoner_files::backup::layout::{MANIFEST, Manifest, image_name};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{CreateTokenRequest, GetUsageRequest, Grant, PushRowsRequest, Role, UsageRow};
 use reckoner_sdk::trust::credentials::Credentials;
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::placement::slot_of;
-use reckoner_tests::marketplace::{catalogues, import_of};
+use reckoner_tests::participants::marketplace::{catalogues, import_of};
 use reckoner_tests::shop::{Shop, eventually};
 use serde_json::json;
 

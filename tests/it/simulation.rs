@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::path::Path;
 
 use reckoner_model::sample;
-use reckoner_tests::cluster_bugs::{self, FAULTS};
+use reckoner_tests::faults::cluster_bugs::{self, FAULTS};
 use reckoner_tests::recorded_seeds::RECORD_COMMAND;
 use reckoner_tests::soak;
 

@@ -4,15 +4,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
 use reckoner_render::invoice::fetch::InvoiceReader;
+use reckoner_runtime::clock::ManualClock;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{AllowanceRequest, BillForm, RefundRequest, SubscriptionRequest};
 use reckoner_sdk::task::Offload;
-use reckoner_server::base::clock::ManualClock;
 use reckoner_server::local::{LocalCluster, LocalConfig};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::Reason;
 use reckoner_tests::push::document;
 use serde_json::{Value, json};
 

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use reckoner_core::base::id::ShardId;
+use reckoner_core::base::time::{DAY, HOUR};
 use reckoner_sdk::proto::{PayerPartRequest, PutEndpointRequest, PutHoldRequest, ReplayRequest};
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::base::time::{DAY, HOUR};
 use reckoner_tests::shop::{Shop, eventually};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};

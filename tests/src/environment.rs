@@ -12,6 +12,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use prost::Message as _;
+use reckoner_cluster::metadata::command as meta;
+use reckoner_cluster::metadata::group::GROUP as META;
+use reckoner_cluster::store::bills::BillStore;
+use reckoner_cluster::store::blobs::{BlobStore, MemoryBlobs};
+use reckoner_core::content::ContentId;
 use reckoner_raft::formats::Formats;
 use reckoner_raft::machine::{ChunkSink as _, ChunkSource as _};
 use reckoner_raft::store::disk::{Disk, Room, Space};
@@ -21,18 +26,13 @@ use reckoner_raft::store::pages::{ChunkReader, PageWriter};
 use reckoner_raft::store::snapshot::{FoundSnapshots, PageSource, SnapshotStore, SnapshotWriter, StoredSnapshot};
 use reckoner_raft::types::GroupId;
 use reckoner_raft::wire::proto::Manifest;
-use reckoner_server::store::bills::BillStore;
-use reckoner_server::store::blobs::{BlobStore, MemoryBlobs};
-use reckoner_server::tables::command as meta;
-use reckoner_server::tables::group::GROUP as META;
 use reckoner_shard::machine::command::{Command, TransferStep};
 use reckoner_shard::machine::encoding::codec::{Entry, decode_entry};
-use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::records::ArchiveCommand;
 
-use crate::cluster_bugs::ClusterBug;
-use crate::crash::Life;
-use crate::snapshot_mutations::{strip, stripped_fields};
+use crate::faults::cluster_bugs::ClusterBug;
+use crate::faults::crash::Life;
+use crate::faults::snapshot_mutations::{strip, stripped_fields};
 
 /// An unsynced snapshot reaches the disk after so long: two of them may be lost together, else the older one helps.
 const SYNCED_LATE: Duration = Duration::from_secs(20);

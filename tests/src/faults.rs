@@ -1,10 +1,17 @@
 //! What goes wrong, from a seed: the transport that injects faults, and the storm that crashes nodes and cuts links
-//! while a simulation steps. Which faults a run draws is in [`crate::mix`], what their disks do in
+//! while a simulation steps. Which faults a run draws is in [`crate::faults::mix`], what their disks do in
 //! [`crate::environment`].
 //!
 //! Faults here are survivable: a run with any of them must keep every promise. [`ClusterBug`] ones are not: each is a
 //! bug put in on purpose, and a run with one must fail, else the simulation proves nothing. What is checked is in
 //! [`crate::oracle`] and [`crate::groups`].
+
+pub mod archive_store;
+pub mod cluster_bugs;
+pub mod corrupting_store;
+pub mod crash;
+pub mod mix;
+pub mod snapshot_mutations;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,9 +31,9 @@ use reckoner_raft::wire::proto;
 use reckoner_raft::wire::proto::peer_reply::Answer;
 use reckoner_raft::wire::proto::peer_request::Call;
 
-use crate::cluster_bugs::ClusterBug;
-use crate::crash::{Life, Steps};
-use crate::mix::{InjectedFaults, Mix};
+use crate::faults::cluster_bugs::ClusterBug;
+use crate::faults::crash::{Life, Steps};
+use crate::faults::mix::{InjectedFaults, Mix};
 
 /// The wire that all nodes' [`FaultyTransport`]s share. Clones are the same wire.
 #[derive(Clone)]

@@ -4,19 +4,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use reckoner_core::base::id::ShardId;
+use reckoner_core::content::ContentId;
+use reckoner_core::placement::slot_of;
 use reckoner_raft::group::Status;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::pages::issued_month::{MonthPages, ReaderMemory};
-use reckoner_shard::placement::slot_of;
 use tokio::time::timeout;
 
-use crate::invoice_numbers;
 use crate::oracle::{RecordTarget, thousandths};
-use crate::usage_archive;
+use crate::participants::{invoice_numbers, usage_archive};
 use crate::world::{CYCLE, NEXT, ROOTS, World, root};
 
 /// Price of a request, and of a unit of transfer, in thousandths of a dollar.
@@ -287,7 +286,7 @@ pub(crate) async fn verify_replicas(world: &World) {
         let mut same = false;
         let mut seen = String::new();
         for look in 0..LOOKS {
-            let applied = |shards: &[reckoner_server::replica::shard::Shard]| -> Vec<Option<u64>> {
+            let applied = |shards: &[reckoner_cluster::replica::shard::Shard]| -> Vec<Option<u64>> {
                 shards.iter().map(|shard| shard.group().status().applied.map(|at| at.index)).collect()
             };
             let shards: Vec<_> =

@@ -32,12 +32,12 @@ use turmoil::net::{TcpListener, TcpStream};
 
 use self::counting_machine::{CountingMachine, Tally};
 use self::operator::Operator;
-use crate::cluster_bugs::ClusterBug;
-use crate::crash::Steps;
 use crate::environment::{FaultyJournal, FaultySnapshots};
 use crate::failure_cause::Cause;
+use crate::faults::cluster_bugs::ClusterBug;
+use crate::faults::crash::Steps;
+use crate::faults::mix::{InjectedFaults, Mix};
 use crate::faults::{FaultyTransport, Storm, Victim, Wire};
-use crate::mix::{InjectedFaults, Mix};
 use crate::report::{Failure, Plan, Report, Run};
 
 /// Port of every node.

@@ -8,11 +8,13 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 use reckoner_model::customer::{injected_bugs, life};
 use reckoner_model::fold;
-use reckoner_tests::cluster_bugs::{self, ClusterBug, Layer};
-use reckoner_tests::crash::CrashPoint;
+use reckoner_tests::faults::cluster_bugs::{self, ClusterBug, Layer};
+use reckoner_tests::faults::crash::CrashPoint;
+use reckoner_tests::processes::serve;
 use reckoner_tests::report::Plan;
-use reckoner_tests::soak_command::Soak;
-use reckoner_tests::{groups, report, serve, simulation, soak_command, years};
+use reckoner_tests::soak::command;
+use reckoner_tests::soak::command::Soak;
+use reckoner_tests::{groups, report, simulation, years};
 use tracing_subscriber::EnvFilter;
 
 #[derive(Parser)]
@@ -209,7 +211,7 @@ fn main() -> ExitCode {
             });
             Ok(caught.iter().all(|caught| caught.by.is_some()) && !is_unsaved.into_inner())
         }),
-        Verb::Soak(soak) => with_program(|program| soak_command::run(program, &soak)),
+        Verb::Soak(soak) => with_program(|program| command::run(program, &soak)),
     }
 }
 

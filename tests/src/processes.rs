@@ -4,6 +4,10 @@
 //! and a reader reads; what both saw is held against [`crate::history`]. The cycle closes by itself, which it may not
 //! do for one clock that says that it is over, and has to do once all of them say so.
 
+pub mod network_namespaces;
+pub mod serve;
+pub mod wrong_machine;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -16,19 +20,19 @@ use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::Timestamp;
+use reckoner_runtime::clock::{Clock as _, SystemClock};
 use reckoner_sdk::client::{Client, ClientConfig};
 use reckoner_sdk::proto;
-use reckoner_server::base::clock::{Clock as _, SystemClock};
 use reckoner_server::local;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::Timestamp;
 use serde_json::json;
 
 use crate::history::{self, Event};
-use crate::network_namespaces::{NODES, NodeNetwork};
+use crate::processes::network_namespaces::{NODES, NodeNetwork};
+use crate::processes::wrong_machine::WrongMachine;
 use crate::push::{CYCLE, Producer, ROOT, counted, set_up_closed, units_through};
 use crate::soak::SoakResult;
-use crate::wrong_machine::WrongMachine;
 
 /// Without an answer for so long, a run fails.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
+use reckoner_core::base::id::{AccountId, ProducerId};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_core::usage::verdict::Verdict;
+use reckoner_runtime::clock::ManualClock;
 use reckoner_sdk::batch::batcher::Batcher;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto;
-use reckoner_server::base::clock::ManualClock;
-use reckoner_shard::base::id::{AccountId, ProducerId};
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::machine::command::Verdict;
-use reckoner_shard::usage::series::SeriesKey;
 use serde_json::json;
 
 /// The hierarchy's root, and its only account.

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use reckoner_core::base::id::ShardId;
 use reckoner_server::local::LocalCluster;
-use reckoner_shard::base::id::ShardId;
 
 /// A busy machine brings replicas together within seconds.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -7,10 +7,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
 
-use crate::cluster_bugs::ClusterBug;
-use crate::crash::CrashPoint;
 use crate::failure_cause::{Cause, Panic};
-use crate::mix::InjectedFaults;
+use crate::faults::cluster_bugs::ClusterBug;
+use crate::faults::crash::CrashPoint;
+use crate::faults::mix::InjectedFaults;
 use crate::virtual_time;
 
 /// Virtual time begins here: 2024-09-15T00:00:00Z, in the middle of a cycle.
@@ -78,7 +78,7 @@ pub struct Report {
     pub injected: InjectedFaults,
     /// Acknowledged records and reads that were checked.
     pub checked: u64,
-    /// How often each step of [`crate::crash::STEPS`] was taken.
+    /// How often each step of [`crate::faults::crash::STEPS`] was taken.
     pub steps: BTreeMap<&'static str, u64>,
 }
 

@@ -7,20 +7,20 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::{SECOND, Timestamp};
+use reckoner_core::placement::slot_of;
 use reckoner_files::backup::take::{BackupEvent, take};
+use reckoner_integrations::sandbox::{self, Faults, Sandbox, SandboxArguments};
+use reckoner_runtime::clock::{Clock, SystemClock};
+use reckoner_runtime::config::Config;
+use reckoner_runtime::datadir::DataDir;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{Event, ListEventsRequest, ListPayersRequest, Payer, PutInstrumentRequest};
-use reckoner_server::base::clock::{Clock, SystemClock};
-use reckoner_server::base::config::Config;
-use reckoner_server::base::datadir::DataDir;
 use reckoner_server::local::{self, LocalCluster, LocalConfig};
 use reckoner_server::node::{Node, listen};
 use reckoner_server::offline::restore::restore;
-use reckoner_server::outside::sandbox::{self, Faults, Sandbox, SandboxArguments};
 use reckoner_server::start::environment::Environment;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::{SECOND, Timestamp};
-use reckoner_shard::placement::slot_of;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

@@ -2,8 +2,9 @@
 //! middle of it, nodes crash and links break, nodes come and go; then everything is healed and compared with what
 //! clients were told.
 //!
-//! What goes wrong is in [`crate::faults`], who takes part in [`crate::producers`], [`crate::members`] and
-//! [`crate::layouts`], what is checked in [`crate::final_checks`], what a node is made of in [`crate::cluster`].
+//! What goes wrong is in [`crate::faults`], who takes part in [`crate::participants::producers`],
+//! [`crate::participants::members`] and [`crate::participants::layouts`], what is checked in [`crate::final_checks`],
+//! what a node is made of in [`crate::cluster`].
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,36 +14,32 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::usage::ids::ID_BYTES;
 use reckoner_raft::types::GroupId;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::usage::ids::ID_BYTES;
 use serde_json::json;
 
-use crate::account_transfers::{self, TransferProgress};
-use crate::archive_store::ArchiveStore;
 use crate::business;
 use crate::cluster::{Machine, Settings};
-use crate::cluster_bugs::ClusterBug;
-use crate::crash::Steps;
 use crate::failure_cause::Cause;
+use crate::faults::archive_store::ArchiveStore;
+use crate::faults::cluster_bugs::ClusterBug;
+use crate::faults::crash::Steps;
+use crate::faults::mix::{InjectedFaults, Mix};
 use crate::faults::{Storm, Victim, Wire};
 use crate::final_checks::verify;
-use crate::imported_customers;
-use crate::invoice_numbers;
-use crate::layouts;
-use crate::marketplace;
-use crate::members::{self, Operator};
-use crate::mix::{InjectedFaults, Mix};
 use crate::oracle::Oracle;
-use crate::outside_caller;
-use crate::producers::Producer;
+use crate::participants::account_transfers::{self, TransferProgress};
+use crate::participants::members::{self, Operator};
+use crate::participants::producers::Producer;
+use crate::participants::row_caller::RowCaller;
+use crate::participants::{
+    imported_customers, invoice_numbers, layouts, marketplace, outside_caller, token_holder, usage_archive,
+};
 use crate::report::{self, Failure, Plan, Report, Run};
-use crate::row_caller::RowCaller;
-use crate::token_holder;
-use crate::usage_archive;
 use crate::world::{CYCLE, CYCLE_END, ROOTS, SharedWorld, World, hierarchy, is_automatic, root};
 
 /// A step of the simulation.

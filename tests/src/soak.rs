@@ -1,6 +1,10 @@
 //! Many runs, each in a process of its own: random generators of libraries live as long as their process, so only a
 //! fresh one repeats a seed exactly, and one that panics takes nobody with it. Where what they gave is written down:
-//! [`crate::soak_log`].
+//! [`crate::soak::log`].
+
+pub mod command;
+pub mod log;
+pub mod properties;
 
 use std::collections::BTreeMap;
 use std::fmt;

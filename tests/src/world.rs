@@ -1,6 +1,6 @@
 //! A run with whole nodes, as everybody who takes part in it sees it: its cluster, its hierarchies, and what was heard
-//! so far. Who takes part: [`crate::producers`], [`crate::members`], [`crate::final_checks`]; what runs them is
-//! [`crate::simulation`].
+//! so far. Who takes part: [`crate::participants::producers`], [`crate::participants::members`],
+//! [`crate::final_checks`]; what runs them is [`crate::simulation`].
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -10,11 +10,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::base::time::Timestamp;
 use reckoner_sdk::client::{Client, ClientConfig};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::trust::credentials::Credentials;
-use reckoner_shard::base::rules::MACHINE_VERSION;
-use reckoner_shard::base::time::Timestamp;
 use serde_json::json;
 
 use crate::cluster::{self, Machine, Settings};

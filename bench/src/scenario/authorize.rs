@@ -4,9 +4,9 @@
 use anyhow::{Result, ensure};
 use clap::Args;
 use hdrhistogram::Histogram;
+use reckoner_core::base::time::Timestamp;
+use reckoner_runtime::clock::{Clock as _, SystemClock};
 use reckoner_sdk::proto::{CreateTokenRequest, Grant, Role};
-use reckoner_server::base::clock::{Clock as _, SystemClock};
-use reckoner_shard::base::time::Timestamp;
 use serde_json::{Value, json};
 
 use super::events::{measure, measure_each, start};

@@ -11,17 +11,17 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
-use reckoner_files::standard::IMPORT_ROWS_MAX;
+use reckoner_core::base::id::{AccountId, ProducerId};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::placement::slot_of;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_files::documents::standard::IMPORT_ROWS_MAX;
 use reckoner_sdk::batch::batcher::Batcher;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{CustomerRow, ImportRequest, ShowBillsRequest};
 use reckoner_server::local;
-use reckoner_shard::base::id::{AccountId, ProducerId};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::placement::slot_of;
-use reckoner_shard::usage::series::SeriesKey;
 use tokio::task::JoinHandle;
 
 use super::closes::close_all;

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use reckoner_files::standard::IMPORT_ROWS_MAX;
+use reckoner_files::documents::standard::IMPORT_ROWS_MAX;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{CustomerRow, ImportRequest, PutOpeningRequest, PutWatchRequest};
 

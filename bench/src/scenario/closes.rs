@@ -5,12 +5,12 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use reckoner_core::base::id::{AccountId, ProducerId};
+use reckoner_core::base::time::CycleId;
 use reckoner_sdk::batch::batcher::Batcher;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::client::Client;
-use reckoner_shard::base::id::{AccountId, ProducerId};
-use reckoner_shard::base::time::CycleId;
 
 use super::ingest::{apply, define};
 use super::rejoin::config;

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_core::base::time::SECOND;
+use reckoner_integrations::sandbox::{self, Faults, SandboxArguments};
+use reckoner_runtime::clock::{Clock as _, SystemClock};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{ListPaymentsRequest, PutInstrumentRequest};
-use reckoner_server::base::clock::{Clock as _, SystemClock};
 use reckoner_server::local;
-use reckoner_server::outside::sandbox::{self, Faults, SandboxArguments};
-use reckoner_shard::base::time::SECOND;
 
 use super::bill_run::import;
 use super::closes::close_all;

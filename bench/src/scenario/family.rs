@@ -6,16 +6,16 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use reckoner_core::base::id::{AccountId, ProducerId};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::placement::slot_of;
+use reckoner_core::usage::series::SeriesKey;
 use reckoner_sdk::batch::batcher::Batcher;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::BillForm;
 use reckoner_server::local;
-use reckoner_shard::base::id::{AccountId, ProducerId};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::placement::slot_of;
-use reckoner_shard::usage::series::SeriesKey;
 
 use super::bill_run::{Probe, import, parts};
 use super::ingest::apply;

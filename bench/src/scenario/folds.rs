@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use anyhow::{Result, anyhow, ensure};
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::problem::Problem;
-use reckoner_shard::base::rules::Rules;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::body::codec::encode;
-use reckoner_shard::billing::fold::fold;
-use reckoner_shard::billing::input::{Counter, FoldInput};
-use reckoner_shard::contract::terms::Contract;
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::problem::Problem;
+use reckoner_core::base::rules::Rules;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_rating::body::codec::encode;
+use reckoner_rating::fold::fold;
+use reckoner_rating::input::{Counter, FoldInput};
+use reckoner_terms::contract::Contract;
 use serde_json::{Value, json};
 
 use crate::process;

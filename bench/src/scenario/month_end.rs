@@ -12,11 +12,11 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use reckoner_files::standard::IMPORT_ROWS_MAX;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_files::documents::standard::IMPORT_ROWS_MAX;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{AgeingRequest, CreateCustomerRequest, ImportCustomersRequest, ListOpenInvoicesRequest};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use serde_json::json;
 
 use super::bill_run::parts;

@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use hdrhistogram::Histogram;
+use reckoner_core::base::id::{AccountId, ProducerId};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::placement::slot_of;
+use reckoner_core::usage::series::SeriesKey;
 use reckoner_sdk::batch::batcher::Batcher;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::batch::records::{AnsweredRecords, Series};
 use reckoner_sdk::client::{Client, ClientConfig};
 use reckoner_server::local;
-use reckoner_shard::base::id::{AccountId, ProducerId};
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::placement::slot_of;
-use reckoner_shard::usage::series::SeriesKey;
 
 use super::ingest::{self, Producer, set_up};
 use crate::process;

@@ -4,14 +4,14 @@ use std::fmt::Write as _;
 
 use anyhow::{Result, ensure};
 use clap::ValueEnum;
+use reckoner_core::base::id::{AccountId, ProducerId};
+use reckoner_core::base::time::{CycleId, DAY, HOUR, Timestamp};
+use reckoner_core::placement::slot_of;
+use reckoner_core::usage::series::SeriesKey;
 use reckoner_sdk::batch::batcher::Batcher;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::client::Client;
-use reckoner_shard::base::id::{AccountId, ProducerId};
-use reckoner_shard::base::time::{CycleId, DAY, HOUR, Timestamp};
-use reckoner_shard::placement::slot_of;
-use reckoner_shard::usage::series::SeriesKey;
 
 pub const FIRST: &str = "2026-01";
 

@@ -7,25 +7,25 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use reckoner_files::standard::IMPORT_ROWS_MAX;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::placement::SLOTS;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_files::documents::standard::IMPORT_ROWS_MAX;
 use reckoner_render::books::reports::Books;
 use reckoner_render::export::by_slot::read_slots;
 use reckoner_render::export::dataset::Dataset;
 use reckoner_render::export::files::Layout;
 use reckoner_render::export::run::Selection;
 use reckoner_render::invoice::fetch::InvoiceReader;
+use reckoner_runtime::clock::{Clock as _, SystemClock};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{
     CreateCustomerRequest, ErpJournalRequest, ImportCustomersRequest, SummaryRequest, TotalEffectRequest,
 };
 use reckoner_sdk::task::Offload;
-use reckoner_server::base::clock::{Clock as _, SystemClock};
 use reckoner_server::local;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::placement::SLOTS;
-use reckoner_shard::usage::series::SeriesKey;
 
 use super::bill_run::{Probe, bytes_in, parts};
 use super::closes::close_all;

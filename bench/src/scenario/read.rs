@@ -7,20 +7,20 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use hdrhistogram::Histogram;
+use reckoner_core::base::id::{AccountId, ProducerId};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::base::wide::Rounding;
+use reckoner_core::placement::slot_of;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_render::wire::body_of;
 use reckoner_sdk::batch::batcher::Batcher;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::client::{Client, ClientConfig};
 use reckoner_sdk::proto::{BillForm, CycleTotalsRequest};
-use reckoner_sdk::wire::bills::body_of;
 use reckoner_server::local;
-use reckoner_shard::base::id::{AccountId, ProducerId};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::placement::slot_of;
-use reckoner_shard::usage::series::SeriesKey;
 
 use super::ingest::apply;
 use crate::process;

@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use reckoner_ledger::day::Day;
+use reckoner_runtime::clock::{Clock as _, SystemClock};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{AgeingRequest, ImportStatementRequest, ListOpenInvoicesRequest, RevenueRequest};
-use reckoner_server::base::clock::{Clock as _, SystemClock};
 use reckoner_server::local;
-use reckoner_shard::books::day::Day;
 
 use super::bill_run::import;
 use super::closes::close_all;

@@ -8,12 +8,12 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
+use reckoner_core::base::id::ShardId;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::placement::{SLOTS, SlotRange, slot_of};
+use reckoner_core::usage::archive_rows::{ArchiveRecord, ArchiveRow, ArchiveRows};
 use reckoner_files::archive::{Archive, FileName, Row, Selection, encode};
 use reckoner_files::backup::repository::Location;
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
-use reckoner_shard::usage::archive_rows::{ArchiveRecord, ArchiveRow, ArchiveRows};
 
 #[derive(Clone, Debug, Args)]
 pub struct Options {

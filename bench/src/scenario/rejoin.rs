@@ -8,15 +8,15 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use reckoner_core::base::id::ProducerId;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::placement::slot_of;
 use reckoner_sdk::batch::batcher::Batcher;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::client::{Client, ClientConfig};
 use reckoner_sdk::proto::{GetUsageRequest, SetNodeRequest};
 use reckoner_server::local;
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::placement::slot_of;
 
 use super::ingest::{define, set_up};
 use super::steady::SteadyProducer;

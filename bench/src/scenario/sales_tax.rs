@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use anyhow::{Error, Result};
 use clap::ValueEnum;
-use reckoner_shard::base::money::Rate;
-use reckoner_shard::pricing::postal::area::TaxArea;
-use reckoner_shard::pricing::postal::revision::{ImportedStates, revise};
+use reckoner_core::base::money::Rate;
+use reckoner_core::pricing::postal::area::TaxArea;
+use reckoner_core::pricing::postal::revision::{ImportedStates, revise};
 use serde_json::json;
 
 use super::population::FIRST;

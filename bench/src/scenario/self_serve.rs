@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use clap::Args;
+use reckoner_core::base::time::{CycleId, DAY, HOUR, Timestamp};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{CreateTokenRequest, Grant, Role};
 use reckoner_server::local;
-use reckoner_shard::base::time::{CycleId, DAY, HOUR, Timestamp};
 use serde_json::{Value, json};
 
 use super::events::measure;

@@ -9,19 +9,19 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use prost::Message as _;
-use reckoner_files::standard::IMPORT_ROWS_MAX;
+use reckoner_core::base::formats::ARCHIVE;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::usage::segment::BATCH_RECORDS_MAX;
+use reckoner_files::documents::standard::IMPORT_ROWS_MAX;
+use reckoner_runtime::clock::{Clock as _, SystemClock};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{
     CustomerRow, GetUsageRequest, ImportRequest, LoadCountersRequest, PushRowsRequest, ReceiveRequest, UsageRow,
     VerdictKind,
 };
-use reckoner_server::base::clock::{Clock as _, SystemClock};
 use reckoner_server::local;
-use reckoner_shard::base::formats::ARCHIVE;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::encoding::wire_state::{Archive, ArchivedSeries, CounterCell, Dimensions};
-use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
 
 use super::bill_run::parts;
 use super::closes::close_all;

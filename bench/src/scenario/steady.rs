@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
+use reckoner_core::base::id::ProducerId;
+use reckoner_core::base::time::Timestamp;
 use reckoner_sdk::batch::batcher::Batcher;
 use reckoner_sdk::batch::gather::{BatchSettings, Sink, Totals};
 use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::client::Client;
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::base::time::Timestamp;
 use tokio::task::JoinHandle;
 
 use super::ingest::define;

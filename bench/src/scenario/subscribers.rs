@@ -5,11 +5,12 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_core::base::id::{AccountId, CatalogueName};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::CycleId;
+use reckoner_files::source::completion;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{AllowanceRequest, ShowBillsRequest, SubscriptionRequest};
-use reckoner_shard::base::id::{AccountId, CatalogueName};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::simulate::{Simulation, simulate};
 use serde_json::{from_value, json};
 
@@ -88,7 +89,8 @@ pub async fn switch(client: &Client, accounts: u32, month: u32) -> Result<()> {
 
 /// Compares bills of the first month with those that files come to, and answers how many.
 pub async fn check_switches(client: &Client, accounts: u32) -> Result<usize> {
-    let catalogue = &client.newest_catalogue(&CatalogueName::new("bench")?).await?.context("no catalogue")?;
+    let catalogue =
+        &completion::newest_catalogue(client, &CatalogueName::new("bench")?).await?.context("no catalogue")?;
     for account in switchers(accounts, 0).take(CHECKS_MAX) {
         let (customer, day) = (name(account), |day: u32| format!("{FIRST}-{day:02}"));
         let change = json!({ "from": day(switch_day(account)), "plan": plan(account + 1), "settle": "time" });

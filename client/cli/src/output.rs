@@ -5,7 +5,7 @@ use std::io::{IsTerminal, Write};
 use anstyle::{AnsiColor, Style};
 use clap::ValueEnum;
 use indicatif::{ProgressBar, ProgressStyle};
-use reckoner_sdk::source::finding::Finding;
+use reckoner_files::source::finding::Finding;
 pub use reckoner_sdk::wording::count;
 use serde::Serialize;
 

@@ -70,7 +70,6 @@ pub type Cells = BTreeMap<String, String>;
 
 /// How the file of an import is read.
 #[derive(Args, Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct ImportOptions {
     /// Read a field from a column that has a different name, such as `customer=Account No`. Can be repeated
     #[arg(long = "column", value_name = "FIELD=NAME", value_parser = assignment)]

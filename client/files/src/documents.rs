@@ -1,30 +1,40 @@
 //! Catalogues, hierarchies and contracts from YAML files: which files, which kind, and all that is wrong with them.
 //! What a document means is the domain's matter.
 
+pub mod clauses;
+#[doc(hidden)]
+pub mod partition;
+pub mod schema;
+pub(crate) mod shared_terms;
+pub mod standard;
+#[doc(hidden)]
+pub mod unrated;
+pub mod zones;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::id::{AccountId, CatalogueName};
+use reckoner_core::base::problem::{DocumentPath, Problem, Problems};
+use reckoner_core::base::spelling::SpellChecker;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::CatalogueDocument;
 use reckoner_sdk::error::Error;
-pub use reckoner_sdk::source::document::{Document, SourceDocument, join_plans};
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::id::{AccountId, CatalogueName};
-use reckoner_shard::base::problem::{DocumentPath, Problem, Problems};
-use reckoner_shard::base::spelling::SpellChecker;
-use reckoner_shard::contract::hints;
-use reckoner_shard::contract::shared::check::{check_alone, check_catalogue};
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_terms::checks::hints;
+use reckoner_terms::shared::check::{check_alone, check_catalogue};
 
-use super::clauses::{read_contract, read_with_list};
+use self::clauses::{read_contract, read_with_list};
+use self::partition::{PartitionDocument, is_partition};
+use self::shared_terms::read_shared;
+use self::zones::{list_offsets, list_zones};
 use super::input::{Input, STANDARD_INPUT};
-use super::partition::{self, PartitionDocument, is_partition};
-use super::shared_terms::read_shared;
-use super::tree::{Kind, Node, parse};
-use super::typed::read;
-use super::zones::{list_offsets, list_zones};
-use reckoner_sdk::source::finding::{Finding, Source};
+pub use crate::source::document::{Document, SourceDocument, join_plans};
+use crate::source::finding::{Finding, Source};
+use crate::yaml::tree::{Kind, Node, parse};
+use crate::yaml::typed::read;
 
 /// A larger file is not read: its documents would not fit the one message that carries them.
 const FILE_BYTES_MAX: u64 = 64 << 20;

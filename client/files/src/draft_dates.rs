@@ -1,12 +1,12 @@
 //! Moves a draft that starts later back to a simulated cycle, with all of its dates.
 
-use reckoner_shard::base::calendar::{Calendar, day_of_month};
-use reckoner_shard::base::time::{CycleId, CycleOrDay, DAY, Timestamp};
-use reckoner_shard::contract::document::{ClauseDocument, ContractDocument, SubscriptionDocument};
-use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::pricing::document_plan::{Audience, PlanDocument};
-use reckoner_shard::pricing::document_price::PriceDocument;
-use reckoner_shard::pricing::shared_terms::SharedTerms;
+use reckoner_core::base::calendar::{Calendar, day_of_month};
+use reckoner_core::base::time::{CycleId, CycleOrDay, DAY, Timestamp};
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_core::pricing::document::plan::{Audience, PlanDocument};
+use reckoner_core::pricing::document::price::PriceDocument;
+use reckoner_core::pricing::shared_terms::SharedTerms;
+use reckoner_terms::document::{ClauseDocument, ContractDocument, SubscriptionDocument};
 
 /// A proposed contract as if it had started by a cycle of the customer's `calendar`.
 pub fn moved_contract(proposed: &ContractDocument, cycle: CycleId, calendar: &Calendar) -> ContractDocument {

@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::hash::hex;
+use reckoner_core::base::id::{AccountId, BadId, CatalogueName};
+use reckoner_core::base::money::{BadNumber, Money};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_rating::body::bill::{BillBody, Line, Source};
 pub use reckoner_sdk::client::CatalogueTexts;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{self, DocumentsReply, EffectCause, EffectRow, PostedBefore};
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::hash::hex;
-use reckoner_shard::base::id::{AccountId, BadId, CatalogueName};
-use reckoner_shard::base::money::{BadNumber, Money};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::{BillBody, Line, Source};
-use reckoner_shard::contract::balance::BalanceKey;
-use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_terms::balance::BalanceKey;
+use reckoner_terms::document::ContractDocument;
 
 use crate::bundle::{Bundle, BundledBill, BundledTerms, Documents, FORMAT};
 use crate::draft_dates::{moved_catalogue, moved_contract, with_new_terms};

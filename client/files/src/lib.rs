@@ -4,7 +4,6 @@
 pub mod archive;
 pub mod backup;
 pub mod bundle;
-pub mod clauses;
 pub mod columns;
 pub mod compare;
 pub mod customer_rows;
@@ -15,31 +14,21 @@ pub mod effect;
 pub mod import;
 pub mod input;
 #[doc(hidden)]
-pub mod invisible;
-#[doc(hidden)]
 pub mod journal_tables;
 pub mod mapping;
 #[doc(hidden)]
 pub mod old_bill;
 #[doc(hidden)]
 pub mod originals;
-#[doc(hidden)]
-pub mod partition;
 pub mod reference_rates;
 pub mod replay;
 pub mod rows;
-pub mod schema;
-mod shared_terms;
-pub mod standard;
+pub mod source;
 pub mod table;
 #[doc(hidden)]
 pub mod tax_table;
-pub mod tree;
-pub mod typed;
-#[doc(hidden)]
-pub mod unrated;
 pub mod usage;
-pub mod zones;
+pub mod yaml;
 
 #[cfg(test)]
 mod usage_test;

@@ -5,12 +5,12 @@ use std::io::Read as _;
 use std::path::Path;
 
 use prost::Message;
+use reckoner_core::base::hash::{Hash, hex};
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_rating::invoicing::cycle::{IssuedBill, bill_hash};
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::hash::{Hash, hex};
-use reckoner_shard::base::id::{AccountId, Currency};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::invoicing::cycle::{IssuedBill, bill_hash};
 use reckoner_shard::machine::encoding::wire;
 use serde::{Deserialize, Serialize};
 

@@ -2,12 +2,12 @@
 //! with its units for one euro.
 
 use jiff::civil::Date;
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Rate;
+use reckoner_core::base::wide::{Rounding, multiply_divide};
+use reckoner_ledger::day::Day;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::JournalRate;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Rate;
-use reckoner_shard::base::wide::{Rounding, multiply_divide};
-use reckoner_shard::books::day::Day;
 
 use super::input::Input;
 use super::table::cells::cell;

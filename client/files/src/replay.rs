@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::money::Money;
+use reckoner_rating::body::bill::{BillBody, postings};
+use reckoner_rating::invoicing::cycle::post;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::body::bill::{BillBody, postings};
-use reckoner_shard::billing::invoicing::cycle::post;
-use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
+use reckoner_terms::balance::{BalanceKey, BalanceKind};
 
 use crate::bundle::{Bundle, BundledTerms, Documents};
 

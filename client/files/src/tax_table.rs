@@ -3,11 +3,11 @@
 use std::collections::btree_map::Entry;
 
 use clap::ValueEnum;
+use reckoner_core::base::money::{RATE_SCALE, Rate, parse_scaled, without_exponent};
+use reckoner_core::parties::location::{ZIP_DIGITS, check_state, is_zip_code, normalised, state_code};
+use reckoner_core::pricing::postal::area::{AREA_NAME_BYTES_MAX, CODE_LETTERS_MAX, TaxArea};
+use reckoner_core::pricing::postal::revision::ImportedStates;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::location::{ZIP_DIGITS, check_state, is_zip_code, normalised, state_code};
-use reckoner_shard::base::money::{RATE_SCALE, Rate, parse_scaled, without_exponent};
-use reckoner_shard::pricing::postal::area::{AREA_NAME_BYTES_MAX, CODE_LETTERS_MAX, TaxArea};
-use reckoner_shard::pricing::postal::revision::ImportedStates;
 use rust_decimal::Decimal;
 
 use super::customer_rows::ImportOptions;
@@ -45,7 +45,6 @@ const HIGHEST_SHARE_MIN: Rate = Rate(Rate::ONE.0 / 400);
 
 /// The unit of a rate without a percent sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
 pub enum RateUnit {
     /// 0.0725 is 7.25%
     Fraction,
@@ -55,7 +54,6 @@ pub enum RateUnit {
 
 /// The rates of the files that were read so far.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct TaxTable {
     pub states: ImportedStates,
     /// Notes on skipped or repaired rows.
@@ -289,7 +287,7 @@ impl TaxFile<'_> {
 
 #[cfg(test)]
 mod tests {
-    use reckoner_shard::pricing::postal::revision::StateAreas;
+    use reckoner_core::pricing::postal::revision::StateAreas;
 
     use super::RateUnit::{Fraction, Percent};
     use super::*;

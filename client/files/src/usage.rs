@@ -7,11 +7,11 @@
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::record_text::{RecordTexts, RecordView};
 use reckoner_sdk::text_value::MaybeText;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::usage::record::UsageRecord;
 
 use super::columns::{Columns, columns_needed, field_names};
 use super::input::{BUFFER_BYTES, Input, OpenInput};

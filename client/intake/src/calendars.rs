@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
+use reckoner_core::base::calendar::{Calendar, UTC, ZoneOffsetDocument};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::usage::record::{RecordValues, UsageRecord};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::directory::Member;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
 use reckoner_sdk::record_text::BareDays;
-use reckoner_shard::base::calendar::{Calendar, UTC, ZoneOffsetDocument};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::Refusal;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::usage::record::{RecordValues, UsageRecord};
 use tokio::time::Instant;
 
 /// Customers that one call can name.

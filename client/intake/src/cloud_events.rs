@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
+use reckoner_core::usage::segment::BATCH_RECORDS_MAX;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use reckoner_shard::machine::command::Verdict;
+use reckoner_core::usage::verdict::Verdict;
 use serde_json::value::RawValue;
 
 use super::cloud_events::{Data, Event, Name};

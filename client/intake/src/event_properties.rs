@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
+use reckoner_core::base::refusal::Refusal;
 use reckoner_sdk::batch::buffer::{PropertiesSpan, RecordBuffer};
 use reckoner_sdk::properties::of_valid_object;
-use reckoner_shard::base::refusal::Refusal;
 use serde_json::value::RawValue;
 
 use super::cloud_events::Name;

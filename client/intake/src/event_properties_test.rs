@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::id::{ProducerId, Slot};
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_core::usage::segment::{Batch, FORMAT};
 use reckoner_sdk::batch::buffer::RecordBuffer;
-use reckoner_shard::base::id::{ProducerId, Slot};
-use reckoner_shard::base::refusal::Refusal;
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::usage::segment::{Batch, FORMAT};
 use serde_json::json;
 
 use crate::cloud_events::batched;

@@ -1,14 +1,14 @@
 //! Turns CloudEvents into usage records. `type` is the meter, `subject` the account and `source` the producer, so
 //! `source` and `id` together identify a record, as CloudEvents requires.
 
+use reckoner_core::base::id::ProducerId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::pricing::catalogue::{Catalogue, Meter, MeterIndex};
+use reckoner_core::pricing::document::Aggregation;
+use reckoner_core::usage::record::RecordValues;
 use reckoner_sdk::batch::buffer::RecordBuffer;
 use reckoner_sdk::record_text::{RecordTexts, Value};
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::pricing::catalogue::{Catalogue, Meter, MeterIndex};
-use reckoner_shard::pricing::document::Aggregation;
-use reckoner_shard::usage::record::RecordValues;
 
 use super::cloud_events::{Event, Name};
 use super::event_properties::EventProperties;

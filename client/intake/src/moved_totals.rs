@@ -5,16 +5,16 @@
 use std::collections::BTreeSet;
 
 use hashbrown::{HashMap, HashSet};
+use reckoner_core::base::id::ProducerId;
+use reckoner_core::base::money::{SCALE, parse_scaled};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::usage::record::UsageRecord;
+use reckoner_core::usage::segment::Definition;
+use reckoner_core::usage::series::{dimensions_hash, series_hash};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{RestatedSeries, RestatedTotal, UsageRow};
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::base::money::{SCALE, parse_scaled};
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::usage::record::UsageRecord;
-use reckoner_shard::usage::segment::Definition;
-use reckoner_shard::usage::series::{dimensions_hash, series_hash};
 
 use crate::totals::counted;
 

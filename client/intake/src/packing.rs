@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hashbrown::HashMap;
+use reckoner_core::base::id::{ProducerId, Slot};
+use reckoner_core::usage::segment::{BATCH_BYTES_MAX, BATCH_RECORDS_MAX, Reference};
+use reckoner_core::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+use reckoner_core::usage::verdict::{BatchVerdict, Verdict};
 use reckoner_sdk::batch::buffer::{BufferedRecord, RecordBuffer};
-use reckoner_shard::base::id::{ProducerId, Slot};
-use reckoner_shard::machine::command::{BatchVerdict, Verdict};
-use reckoner_shard::usage::segment::{BATCH_BYTES_MAX, BATCH_RECORDS_MAX, Reference};
-use reckoner_shard::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
 
 /// A batch ends at this size, which leaves room in its log entry for the leader's notes.
 const BATCH_BYTES_FULL: usize = BATCH_BYTES_MAX / 4 * 3;

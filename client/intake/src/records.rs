@@ -1,11 +1,11 @@
 //! The records of a request, whatever their format.
 
+use reckoner_core::base::id::ProducerId;
+use reckoner_core::base::money::Quantity;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::pricing::catalogue::{Catalogue, MeterIndex};
 use reckoner_sdk::batch::buffer::{BufferedRecord, RecordBuffer};
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::base::refusal::Refusal;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::pricing::catalogue::{Catalogue, MeterIndex};
 
 /// The fields of a record that can be read without its catalogue.
 pub struct RecordHead<'r> {

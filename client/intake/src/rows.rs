@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::id::ProducerId;
+use reckoner_core::base::money::Quantity;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::pricing::catalogue::Catalogue;
 use reckoner_sdk::batch::buffer::{BufferedRecord, RecordBuffer};
 use reckoner_sdk::record_text::RecordView;
 use reckoner_sdk::text_value::{MaybeText, is_unique};
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::pricing::catalogue::Catalogue;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 

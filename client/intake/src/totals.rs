@@ -4,18 +4,18 @@ use std::sync::Arc;
 
 use hashbrown::HashMap;
 use parking_lot::Mutex;
+use reckoner_core::base::id::{AccountId, ProducerId};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{DAY, Timestamp};
+use reckoner_core::usage::record::UsageRecord;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_core::usage::verdict::Verdict;
 use reckoner_sdk::batch::batcher::Batcher;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::Position;
-use reckoner_shard::base::id::{AccountId, ProducerId};
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{DAY, Timestamp};
-use reckoner_shard::machine::command::Verdict;
-use reckoner_shard::usage::record::UsageRecord;
-use reckoner_shard::usage::series::SeriesKey;
 
 /// Totals of one export, which are all held in memory.
 const TOTALS_MAX: usize = 2_000_000;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use reckoner_shard::usage::series::Dimensions;
+use reckoner_core::usage::series::Dimensions;
 use serde::Serialize;
 
 /// A push reports at most this many kinds of unpriced usage.

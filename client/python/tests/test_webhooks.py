@@ -1,4 +1,4 @@
-"""Webhook signatures, with the example of node/server/src/outside/webhook.rs."""
+"""Webhook signatures, with the example of node/integrations/src/webhook.rs."""
 
 import email.message
 import json

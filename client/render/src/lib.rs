@@ -5,3 +5,4 @@
 pub mod books;
 pub mod export;
 pub mod invoice;
+pub mod wire;

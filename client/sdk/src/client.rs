@@ -33,10 +33,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use reckoner_shard::base::id::{AccountId, GroupName, ProducerId, ShardId, Slot};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::machine::invoicing::contents::ContentId;
-use reckoner_shard::placement::slot_of;
+use reckoner_core::base::id::{AccountId, GroupName, ProducerId, ShardId, Slot};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::content::ContentId;
+use reckoner_core::placement::slot_of;
 use tokio::time::Instant;
 use tonic::{Request, Streaming};
 

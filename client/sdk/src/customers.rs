@@ -2,8 +2,8 @@
 
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::CycleId;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::CycleId;
 
 use crate::client::Client;
 use crate::error::Error;

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use parking_lot::Mutex;
-use reckoner_shard::base::id::{AccountId, Slot};
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::pricing::catalogue::Catalogue;
 use tokio::time::Instant;
 
 /// Accounts of one question; what a node answers within a few milliseconds.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_core::base::refusal::{Reason, Refusal};
 use serde::Deserialize;
 use serde::de::IntoDeserializer;
 use serde::de::value::Error as ValueError;

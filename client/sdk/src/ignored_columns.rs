@@ -1,7 +1,7 @@
 //! Notices an ignored column that a meter has as an attribute. Usage counted without it would miss its price.
 
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::Timestamp;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::Timestamp;
 use tokio::time::Instant;
 
 use crate::client::Client;

@@ -9,7 +9,6 @@ pub mod customers;
 pub mod directory;
 pub mod error;
 pub mod ignored_columns;
-mod plans;
 pub mod positions;
 #[doc(hidden)]
 pub mod properties;
@@ -17,7 +16,6 @@ pub mod record_text;
 mod resolve;
 pub mod retry;
 pub mod routes;
-pub mod source;
 pub mod task;
 pub mod text_value;
 pub mod trust;

@@ -6,8 +6,8 @@
 
 use std::borrow::Cow;
 
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::usage::segment::{Batch, PROPERTIES_BYTES_MAX};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::usage::segment::{Batch, PROPERTIES_BYTES_MAX};
 use serde::de::IgnoredAny;
 
 /// The length of `\ud83d`.
@@ -104,10 +104,10 @@ fn lone_surrogate(json: &str, mut from: usize) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use reckoner_shard::base::id::Slot;
-    use reckoner_shard::base::time::Timestamp;
-    use reckoner_shard::usage::segment::Reference;
-    use reckoner_shard::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+    use reckoner_core::base::id::Slot;
+    use reckoner_core::base::time::Timestamp;
+    use reckoner_core::usage::segment::Reference;
+    use reckoner_core::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
 
     use super::*;
 

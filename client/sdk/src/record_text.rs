@@ -2,12 +2,12 @@
 
 use std::borrow::Cow;
 
-use reckoner_shard::base::calendar::Calendar;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::{BadNumber, Excess, Money, Quantity};
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
-use reckoner_shard::usage::record::{RecordValues, UsageRecord, check_dimensions, check_ids, check_times};
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::{BadNumber, Excess, Money, Quantity};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_core::usage::record::{RecordValues, UsageRecord, check_dimensions, check_ids, check_times};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use reckoner_shard::base::id::{AccountId, Slot};
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::placement::slot_of;
-use reckoner_shard::pricing::catalogue::{Catalogue, Meter, MeterError};
-use reckoner_shard::pricing::document::{Aggregation, CatalogueDocument};
-use reckoner_shard::usage::record::UsageRecord;
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::base::money::Quantity;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::base::wide::Rounding;
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::{Catalogue, Meter, MeterError};
+use reckoner_core::pricing::document::{Aggregation, CatalogueDocument};
+use reckoner_core::usage::record::UsageRecord;
+use reckoner_core::usage::series::SeriesKey;
 use tokio::time::Instant;
 
 use crate::client::Client;

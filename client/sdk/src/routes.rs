@@ -14,7 +14,7 @@ use arc_swap::ArcSwap;
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use reckoner_shard::base::id::{ShardId, Slot};
+use reckoner_core::base::id::{ShardId, Slot};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 use tonic::Request;

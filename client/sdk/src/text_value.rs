@@ -1,10 +1,10 @@
 //! Text values of `unique` meters, such as `usr_8f3a`. A shard counts numbers, so the sender replaces a text by its
 //! hash. Any other meter must still reject the text, but a row is parsed before its meter is known.
 
-use reckoner_shard::base::money::{Excess, Quantity};
-use reckoner_shard::base::refusal::Refusal;
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::Aggregation;
+use reckoner_core::base::money::{Excess, Quantity};
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::Aggregation;
 
 /// The most bits that fit a [`Quantity`] beside a leading one, which keeps hashes apart from ordinary numeric ids.
 const HASH_BITS: u32 = 86;

@@ -97,7 +97,7 @@ test("pauses grow to a limit, and retry-after takes precedence", (t) => {
   assert.deepEqual([pauseMs(0, "2"), pauseMs(0, "3600"), pauseMs(0, "soon")], [2_000, 30_000, 10]);
 });
 
-// The example is the one in node/server/src/outside/webhook.rs.
+// The example is the one in node/integrations/src/webhook.rs.
 test("a webhook needs a matching signature and a recent time", () => {
   const secret = "whsec_AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
   const data = { root: "acme", payer: "acme", version: 5, payment: "p7k", amount: "150.00", currency: "EUR" };

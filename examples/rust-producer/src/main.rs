@@ -3,14 +3,14 @@
 use std::env;
 use std::error::Error;
 
+use reckoner_core::base::id::ProducerId;
+use reckoner_core::usage::verdict::Verdict;
 use reckoner_sdk::batch::batcher::Batcher;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::batch::records::AnsweredRecords;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::record_text::RecordTexts;
 use reckoner_sdk::trust::credentials::Credentials;
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::machine::command::Verdict;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {

@@ -33,7 +33,7 @@ export function monthsAgo(months) {
 }
 
 export async function openTown(customers) {
-  const env = { ...process.env, RECKONER_LOG: "reckoner_node=debug,reckoner_server=debug" };
+  const env = { ...process.env, RECKONER_LOG: "reckoner=debug" };
   const child = spawn(BINARY, ["demo", "--stay", "--customers", String(customers)], { env });
   process.on("exit", () => child.kill());
   const town = { output: "", log: "" };

@@ -6,18 +6,17 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use reckoner_core::base::id::ShardId;
+use reckoner_runtime::clock::Clock;
+use reckoner_runtime::config::{Config, Member};
+use reckoner_runtime::datadir::{DataDir, DataDirError, Identity};
+use reckoner_runtime::net::Listener;
 use reckoner_sdk::client::{Client, ClientConfig};
 use reckoner_sdk::trust::credentials::Credentials;
 use reckoner_sdk::trust::secret::Secret;
-use reckoner_shard::base::id::ShardId;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
-use crate::base::clock::Clock;
-use crate::base::config::{Config, Member};
-use crate::base::datadir::Identity;
-use crate::base::datadir::{DataDir, DataDirError};
-use crate::base::net::Listener;
 use crate::node::{Node, StartError, listen};
 use crate::start::environment::Environment;
 
@@ -325,7 +324,7 @@ fn node_folder(folder: &Path, id: u64) -> PathBuf {
 /// A free port; on a directory that was used before, the port of then, since peers know it.
 fn address_of(folder: &Path, id: u64) -> SocketAddr {
     let known = std::fs::read_to_string(node_folder(folder, id).join("identity.json")).ok();
-    let identity = known.and_then(|text| serde_json::from_str::<crate::base::datadir::Identity>(&text).ok());
+    let identity = known.and_then(|text| serde_json::from_str::<reckoner_runtime::datadir::Identity>(&text).ok());
     let member = identity.and_then(|identity| identity.members.into_iter().find(|member| member.id == id));
     let address = member.and_then(|member| member.address.parse().ok());
     address.unwrap_or_else(|| SocketAddr::from(([127, 0, 0, 1], 0)))

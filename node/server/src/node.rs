@@ -7,11 +7,46 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use ractor::{Actor, ActorRef};
+use reckoner_cluster::apply::job::DOCUMENT_BYTES_MAX;
+use reckoner_cluster::background::admin::{
+    audit_archive, clock_watch, disk_watch, document_sweep, id_filters, replica_manager, upgrade,
+};
+use reckoner_cluster::background::supervisor::{self, Supervisor};
+use reckoner_cluster::metadata::group as meta_group;
+use reckoner_cluster::metadata::group::Meta;
+use reckoner_cluster::metadata::waits::{Turns, Waits};
+use reckoner_cluster::peers::channel::connector;
+use reckoner_cluster::peers::check_results::AllChecks;
+use reckoner_cluster::peers::cluster_time::ClusterTime;
+use reckoner_cluster::peers::rebuild_queue::RebuildQueue;
+use reckoner_cluster::peers::resources::Resources;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::identity_check::{self, Fenced};
+use reckoner_cluster::store::bills::BillStore as _;
+use reckoner_cluster::store::catalogues::Catalogues;
+use reckoner_cluster::store::probe::Probes;
+use reckoner_cluster::store::timed_journal::TimedJournal;
+use reckoner_cluster::store::write_behind::WriteBehind;
+use reckoner_integrations::https::Outbound;
+use reckoner_integrations::mail::smtp::Mailer;
+use reckoner_integrations::provider::{HttpProvider, Provider};
+use reckoner_integrations::sandbox::Sandbox;
+use reckoner_integrations::stripe::payments::{API_URL, Stripe};
 use reckoner_raft::error::Error;
 use reckoner_raft::host::{Host, HostConfig};
 use reckoner_raft::store::disk::{Room, Space};
 use reckoner_raft::timings::{Limits, Timings};
 use reckoner_raft::types::{ClusterId, NodeId};
+use reckoner_runtime::admission::Admission;
+use reckoner_runtime::clock::SystemClock;
+use reckoner_runtime::config::{BadSetting, Config};
+use reckoner_runtime::counts::Counts;
+use reckoner_runtime::datadir::{DataDir, DataDirError, Identity};
+use reckoner_runtime::draws::Draws;
+use reckoner_runtime::host::disk::Disks;
+use reckoner_runtime::net::Listener;
+use reckoner_runtime::test_clock::TestClock;
+use reckoner_runtime::tls;
 use reckoner_sdk::client::{Client, ClientConfig};
 use reckoner_sdk::task;
 use reckoner_sdk::trust::secret::{Secret, read_private};
@@ -21,47 +56,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::api::admin::health;
 use crate::api::server::{self, Server};
-use crate::apply::job::DOCUMENT_BYTES_MAX;
-use crate::base::admission::Admission;
-use crate::base::clock::SystemClock;
-use crate::base::config::{BadSetting, Config};
-use crate::base::counts::Counts;
-use crate::base::datadir::{DataDir, DataDirError, Identity};
-use crate::base::disk::Disks;
-use crate::base::draws::Draws;
-use crate::base::net::Listener;
-use crate::base::test_clock::TestClock;
-use crate::base::tls;
-use crate::drive::admin::audit_archive;
-use crate::drive::admin::clock_watch;
-use crate::drive::admin::disk_watch;
-use crate::drive::admin::document_sweep;
-use crate::drive::admin::id_filters;
-use crate::drive::admin::replica_manager;
-use crate::drive::admin::upgrade;
-use crate::drive::supervisor::{self, Supervisor};
-use crate::outside::https::Outbound;
-use crate::outside::mail::smtp::Mailer;
-use crate::outside::provider::{HttpProvider, Provider};
-use crate::outside::sandbox::Sandbox;
-use crate::outside::stripe::payments::{API_URL, Stripe};
-use crate::peers::channel::connector;
-use crate::peers::check_results::AllChecks;
-use crate::peers::cluster_time::ClusterTime;
-use crate::peers::rebuild_queue::RebuildQueue;
-use crate::peers::resources::Resources;
-use crate::routing::context::Context;
-use crate::routing::identity_check::{self, Fenced};
 use crate::start::environment::Environment;
 use crate::start::joining::{self, JoinError};
 use crate::start::{founding, test_node};
-use crate::store::bills::BillStore as _;
-use crate::store::catalogues::Catalogues;
-use crate::store::probe::Probes;
-use crate::store::timed_journal::TimedJournal;
-use crate::store::write_behind::WriteBehind;
-use crate::tables::group::{self as meta_group, Meta};
-use crate::tables::waits::{Turns, Waits};
 
 /// Largest entry: a document and what surrounds it. Two of them fit a message between peers.
 const ENTRY_BYTES_MAX: usize = DOCUMENT_BYTES_MAX + (64 << 10);
@@ -212,9 +209,9 @@ impl Node {
         task::spawn(disk_watch::watch(Arc::downgrade(&context)));
         task::spawn(document_sweep::keep_tidy(Arc::downgrade(&context)));
         task::spawn(id_filters::keep_current(Arc::downgrade(&context)));
-        crate::drive::admin::backup_schedule::start(&context).map_err(StartError::Actors)?;
+        reckoner_cluster::background::admin::backup_schedule::start(&context).map_err(StartError::Actors)?;
         task::spawn(audit_archive::run(Arc::downgrade(&context)));
-        crate::drive::archive::publisher::start(&context);
+        reckoner_cluster::background::archive::publisher::start(&context);
         if is_in_doubt {
             task::spawn(replica_manager::find_lost_groups(Arc::downgrade(&context)));
         }
@@ -239,7 +236,7 @@ impl Node {
     pub async fn ready(&self, patience: Duration) -> Result<(), StartError> {
         let deadline = Instant::now() + patience;
         loop {
-            let findings = self.context.findings();
+            let findings = health::findings(&self.context);
             if health::is_ready(&findings) {
                 return Ok(());
             }
@@ -478,8 +475,9 @@ fn share(
         provider: provider_of(&config, meta.clone()).map_err(StartError::Setting)?,
         mailer: Mailer::of(&config).map_err(StartError::Setting)?,
         webhooks: Outbound::public(config.networks_of_webhooks().map_err(StartError::Setting)?),
-        backups: crate::store::backups::Backups::of(&config, environment.may_be_old).map_err(StartError::Setting)?,
-        usage_archive: crate::store::usage_archive::UsageArchive::new(environment.archive_connector),
+        backups: reckoner_cluster::store::backups::Backups::of(&config, environment.may_be_old)
+            .map_err(StartError::Setting)?,
+        usage_archive: reckoner_cluster::store::usage_archive::UsageArchive::new(environment.archive_connector),
         books_wake: Arc::default(),
         node: identity.node_id,
         cluster: identity.cluster_id()?,
@@ -506,12 +504,12 @@ fn share(
         test_clock: environment.test_clock,
         cluster_time: ClusterTime::new(environment.trusts_own_clock),
         workers: environment.workers,
-        fold_turns: crate::base::workers::FoldTurns::default(),
+        fold_turns: reckoner_runtime::workers::FoldTurns::default(),
         entry_turns: Default::default(),
         plain_writers: Default::default(),
         raters: Default::default(),
-        text_room: tokio::sync::Semaphore::new(crate::peers::resources::TEXT_ROOM_BYTES),
-        backfill_turns: tokio::sync::Semaphore::new(crate::drive::admin::backfill::TURNS),
+        text_room: tokio::sync::Semaphore::new(reckoner_cluster::peers::resources::TEXT_ROOM_BYTES),
+        backfill_turns: tokio::sync::Semaphore::new(reckoner_cluster::background::admin::backfill::TURNS),
         machine: environment.machine,
         injected_bug: environment.injected_bug,
         draws: Draws::new(environment.seed),

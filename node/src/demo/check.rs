@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result};
 use ethnum::I256;
+use reckoner_core::base::money::{RATE_SCALE, Rate, SCALE, parse_scaled, print_scaled};
+use reckoner_core::base::wide::{Rounding, divide, power_of_ten};
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_files::documents::{Document, SourceDocument};
-use reckoner_shard::base::money::{RATE_SCALE, Rate, SCALE, parse_scaled, print_scaled};
-use reckoner_shard::base::wide::{Rounding, divide, power_of_ten};
-use reckoner_shard::billing::body::bill::{BillBody, LineKind};
-use reckoner_shard::usage::record::UsageRecord;
+use reckoner_rating::body::bill::{BillBody, LineKind};
 
 /// Decimals to which the source file rounds each row.
 const FILE_SCALE: u32 = 10;

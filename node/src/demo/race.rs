@@ -2,10 +2,10 @@
 
 use anyhow::Result;
 use futures::future::try_join_all;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_sdk::client::{Authorization, AuthorizationError, Client};
 use reckoner_sdk::proto::CycleTotalsRequest;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::usage::record::UsageRecord;
 use serde_json::json;
 use tokio::sync::Notify;
 

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use anstream::println;
 use anstyle::{AnsiColor, Style};
 use indicatif::{ProgressBar, ProgressStyle};
-use reckoner_shard::base::money::{Money, checked_sum};
-use reckoner_shard::billing::body::bill::{BillBody, LineKind, Source};
+use reckoner_core::base::money::{Money, checked_sum};
+use reckoner_rating::body::bill::{BillBody, LineKind, Source};
 
 const BOLD: Style = Style::new().bold();
 const DIM: Style = Style::new().dimmed();

@@ -7,17 +7,17 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use reckoner_core::base::time::{CycleId, DAY, HOUR, SECOND, Timestamp};
+use reckoner_core::usage::segment::BATCH_RECORDS_MAX;
 use reckoner_files::documents::{JOB_DOCUMENTS_MAX, SourceDocument, join_plans, read_source};
+use reckoner_files::source::finding::Source;
+use reckoner_integrations::sandbox::{self, SandboxArguments};
+use reckoner_runtime::clock::{Clock, SystemClock};
+use reckoner_runtime::config::Config;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{CreateSessionRequest, CreateTokenRequest, PushRowsRequest, UsageRow, VerdictKind};
-use reckoner_sdk::source::finding::Source;
-use reckoner_server::base::clock::{Clock, SystemClock};
-use reckoner_server::base::config::Config;
 use reckoner_server::local::{LocalCluster, LocalConfig};
-use reckoner_server::outside::sandbox::{self, SandboxArguments};
-use reckoner_shard::base::time::{CycleId, DAY, HOUR, SECOND, Timestamp};
-use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 

@@ -1,8 +1,8 @@
 //! The customers of the demo's town: their documents, and what they use. All of it follows from their numbers, so every
 //! run shows the same town.
 
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
 use reckoner_sdk::proto::UsageRow;
-use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use serde_json::{Value, json};
 
 const FIRST_WORDS: [&str; 25] = [

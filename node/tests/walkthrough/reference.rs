@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use reckoner_shard::base::refusal::Reason;
+use reckoner_core::base::refusal::Reason;
 
 use crate::fields;
 use crate::session::{read, root};
@@ -91,7 +91,7 @@ fn fields_are_those_of_the_schemas() {
 fn every_reason_is_listed() {
     let refusals = (0..=u8::MAX).filter_map(Reason::from_number).map(Reason::code);
     let sources = [
-        "node/server/src/base/error.rs",
+        "node/runtime/src/error.rs",
         "client/sdk/src/error.rs",
         "client/cli/src/metering/problems.rs",
         "node/server/src/http/body.rs",
@@ -118,6 +118,6 @@ fn every_setting_is_listed_with_its_default() {
 fn every_metric_is_listed() {
     // A healthy node does not show every metric, so the names come from the source.
     let words =
-        ["node/server/src/api/admin/metrics.rs", "node/server/src/base/counts.rs"].into_iter().flat_map(quoted_words);
+        ["node/server/src/api/admin/metrics.rs", "node/runtime/src/counts.rs"].into_iter().flat_map(quoted_words);
     check_listed("docs/operate/metrics.md", words.filter(|word| word.starts_with("reckoner_")));
 }

@@ -2,16 +2,17 @@
 //! so the leader refuses before it proposes what the machine could only halt at, wait for without end, or answer after
 //! a long time. What a command does to the state, and most reasons why it is refused, are known where it is applied.
 
+use reckoner_core::account::document::GRACE_HOURS_MAX;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::placement::{SLOTS, SlotRange};
+use reckoner_terms::contract::Contract;
+use reckoner_terms::document::ContractDocument;
+
 use super::command::{COMMANDS_MAX, CUTS_MAX, Command, DOCUMENT_BYTES_MAX};
 use super::customers::enrolment::{ENROLLED_MAX, ENROLMENTS_MAX};
 use super::query::View;
 use super::records::ArchiveCommand;
 use super::state::{Blobs, CONTRACT_BYTES_MAX, newest};
-use crate::account::document::GRACE_HOURS_MAX;
-use crate::base::refusal::{Reason, Refusal};
-use crate::contract::document::ContractDocument;
-use crate::contract::terms::Contract;
-use crate::placement::{SLOTS, SlotRange};
 
 /// Longest name of a job: those of a hierarchy are remembered.
 const JOB_BYTES_MAX: usize = 256;
@@ -182,7 +183,7 @@ impl View {
                 self.catalogues.get(&hierarchy.catalogue).and_then(|versions| newest(versions, &document.root));
             let catalogue = version.and_then(|version| blobs.catalogue(&version.hash));
             if let Err(problems) = Contract::compile(&document, catalogue.as_deref()) {
-                return Err(crate::base::refusal::refusal_of(&problems));
+                return Err(reckoner_core::base::refusal::refusal_of(&problems));
             }
         }
         Ok(())
@@ -191,9 +192,10 @@ impl View {
 
 #[cfg(test)]
 mod tests {
+    use reckoner_core::base::id::{AccountId, ShardId, Slot};
+    use reckoner_core::base::time::CycleId;
+
     use super::*;
-    use crate::base::id::{AccountId, ShardId, Slot};
-    use crate::base::time::CycleId;
 
     #[test]
     fn what_the_machine_could_only_halt_at_is_not_proposed() {

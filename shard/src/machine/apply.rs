@@ -1,5 +1,9 @@
 //! `State::apply`: one entry into the state. A switchboard: each arm calls into the file that knows.
 
+use reckoner_core::base::id::{AccountId, ShardId};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, Rules, supports};
+use reckoner_core::placement::SLOTS;
 use serde::Deserialize;
 
 use super::command::{Command, CommandOutcome, Done, Effect, Halt, Outcome, TransferStep, UsageNotes};
@@ -7,11 +11,6 @@ use super::customers::catalogue_holds::Requirements;
 use super::customers::catalogues::needed_blob;
 use super::encoding::codec::{Entry, decode_entry, encode_outcome};
 use super::state::{Blobs, CatalogueVersion, Identity, LiveSlot, State};
-use crate::base::id::{AccountId, ShardId};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::Rules;
-use crate::base::rules::{Feature, supports};
-use crate::placement::SLOTS;
 
 /// What an entry came to.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,29 +3,35 @@
 
 use std::sync::Arc;
 
+use reckoner_core::account::document::{Close, Grace};
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::hash::{Hash, hex};
+use reckoner_core::base::id::{
+    AccountId, CatalogueName, Currency, GroupName, MeterId, ProducerId, ShardId, Slot, WaveName,
+};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, Period, Timestamp};
+use reckoner_core::parties::profile::ProfileChange;
+use reckoner_core::placement::SlotRange;
+use reckoner_core::pricing::versions::waves::WaveChange;
+use reckoner_core::usage::id_runs::IdFindings;
+use reckoner_core::usage::verdict::BatchVerdict;
+use reckoner_ledger::action::BooksCommand;
+use reckoner_ledger::notify::event::EventKind;
+use reckoner_rating::invoicing::cycle::{BillHash, Inputs, Posting};
+use reckoner_rating::invoicing::kind::Cause;
+use reckoner_rating::sales::Sale;
+use reckoner_terms::changes::request::{CustomerChange, GrantSummary};
+
 use super::authorization::change::HoldChange;
 use super::numbering::register::Reservations;
 use super::offboarding::request::OffboardingRequest;
 use super::records::ArchiveCommand;
 use super::takeover::request::Takeover;
-use crate::account::document::{Close, Grace};
-use crate::base::calendar::Calendar;
-use crate::base::hash::{Hash, hex};
-use crate::base::id::{AccountId, CatalogueName, Currency, GroupName, MeterId, ProducerId, ShardId, Slot, WaveName};
-use crate::base::money::Money;
-use crate::base::profile::ProfileChange;
-use crate::base::refusal::Refusal;
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, Period, Timestamp};
-use crate::billing::invoicing::cycle::{BillHash, Inputs, Posting};
-use crate::billing::invoicing::kind::Cause;
-use crate::billing::sales::Sale;
-use crate::books::action::BooksCommand;
-use crate::books::notify::event::EventKind;
-use crate::contract::changes::request::{CustomerChange, GrantSummary};
-use crate::placement::SlotRange;
-use crate::pricing::waves::WaveChange;
-use crate::usage::id_runs::IdFindings;
+
+pub use reckoner_core::usage::verdict::Verdict;
 
 /// Commands of one entry that a leader proposes: what one step of a job may carry at once without holding up usage
 /// behind it.
@@ -146,10 +152,8 @@ pub enum Command {
     /// a repetition. From machine version 3 on.
     CreateCustomer { document: Vec<u8>, job: String },
     /// Stores or releases the holds of authorized usage. From machine version 3 on.
-    #[doc(hidden)]
     ChangeHolds(Box<HoldChange>),
     /// Configures the usage archive, or advances its outbox. From machine version 3 on.
-    #[doc(hidden)]
     Archive(ArchiveCommand),
 }
 
@@ -163,7 +167,6 @@ impl Command {
     }
 
     /// The command with a condition, unless `etags` is empty.
-    #[doc(hidden)]
     pub fn if_match(self, root: &AccountId, etags: &str) -> Command {
         match etags {
             "" => self,
@@ -172,7 +175,6 @@ impl Command {
     }
 
     /// The command without its condition and its audit record.
-    #[doc(hidden)]
     pub fn unconditional(&self) -> &Command {
         if let Command::IfMatch { command, .. } | Command::Audited { command, .. } = self { command } else { self }
     }
@@ -201,7 +203,7 @@ pub struct Enrolment {
     pub catalogue: CatalogueName,
     pub close: Close,
     pub grace: Grace,
-    /// JSON of a [`crate::contract::standard::StandardContract`].
+    /// JSON of a [`reckoner_terms::standard::StandardContract`].
     pub contract: Option<Vec<u8>>,
     pub first: CycleId,
     /// Each with the day of that cycle on which it begins, from 1.
@@ -220,7 +222,6 @@ pub struct Enrolment {
 
 /// The billing day and the trial of one new customer.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-#[doc(hidden)]
 pub struct SignUpDates {
     /// Absent for the first of the month.
     #[prost(uint32, optional, tag = "1")]
@@ -451,83 +452,9 @@ pub enum Done {
     /// A purchase did not have to wait: its money was there, and its change is made.
     Bought,
     /// A top-up was added to this prepayment.
-    #[doc(hidden)]
     ToppedUp(Box<GrantSummary>),
     /// A round of authorizations is stored. Lists the records that could not be counted, by position.
-    #[doc(hidden)]
     Authorized(Vec<(u32, Refusal)>),
-}
-
-/// What a batch of usage came to. A segment that is not listed was accepted wholly and in time, defined nothing, and
-/// its table has the generation that it named.
-#[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub struct BatchVerdict {
-    /// The batch as a whole was refused: no segment of it was looked at.
-    pub refused: Option<Refusal>,
-    /// Epoch under which this shard owns the slots, unless a listed segment says another.
-    pub slot_epoch: u64,
-    /// In order of `at`.
-    pub segments: Vec<SegmentVerdict>,
-}
-
-impl BatchVerdict {
-    /// The verdict of the segment at that place of the batch, where it is listed.
-    pub fn segment(&self, at: u32) -> Option<&SegmentVerdict> {
-        self.segments.binary_search_by_key(&at, |segment| segment.at).ok().map(|index| &self.segments[index])
-    }
-}
-
-/// What one segment came to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SegmentVerdict {
-    /// Its place in the batch, from 0.
-    pub at: u32,
-    pub slot: Slot,
-    pub slot_epoch: u64,
-    /// The generation of the slot's table now.
-    pub generation: u32,
-    /// The series numbers of the segment's definitions, in order; [`NO_SERIES`] where one was refused (the records that
-    /// name it say why).
-    pub series: Vec<u32>,
-    /// The segment was refused whole: no record was looked at and nothing moved.
-    pub whole: Option<Refusal>,
-    /// Runs of equal verdicts over all records, in order; empty where `whole` is given.
-    pub ranges: Vec<VerdictRange>,
-}
-
-/// In place of a number: the definition was refused.
-pub const NO_SERIES: u32 = u32::MAX;
-
-/// The verdict of `count` records from `first` (from 0 within the segment) on.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct VerdictRange {
-    pub first: u32,
-    pub count: u32,
-    pub verdict: Verdict,
-}
-
-/// What one record came to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
-    /// Counted; `late`: for a cycle that was cut before, so it becomes a correction.
-    Accepted { late: bool },
-    /// Counted before, once.
-    Duplicate,
-    /// Not counted, and nothing remains of it: sent again after its cause was mended, it counts.
-    Refused(Refusal),
-}
-
-impl Verdict {
-    /// What callers and metrics call it; a refusal that heals is `retry`.
-    pub fn word(&self) -> &'static str {
-        match self {
-            Verdict::Accepted { late: false } => "accepted",
-            Verdict::Accepted { late: true } => "late",
-            Verdict::Duplicate => "duplicate",
-            Verdict::Refused(refusal) if refusal.reason.heals() => "retry",
-            Verdict::Refused(_) => "refused",
-        }
-    }
 }
 
 /// What every replica has to do beside the state.
@@ -552,7 +479,7 @@ pub enum Effect {
     AccountLeft,
     /// A caller has changed the books: a payment or a webhook may be due at once.
     BooksChanged,
-    /// Other writers may push now: see [`super::metering::epochs`].
+    /// Other writers may push now: see [`super::metering::producers::epochs`].
     ProducerFenced,
     /// The catalogue version is in use: keep its blob.
     CatalogueActivated { name: CatalogueName, version: u64, hash: Hash },

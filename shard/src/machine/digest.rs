@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::Slot;
+use reckoner_core::usage::id_runs::ID_RUN_SLOT;
+
 use super::encoding::snapshot_slot::write_slot_with_checksums;
 use super::query::View;
-use crate::base::hash::Hash;
-use crate::base::id::Slot;
-use crate::usage::id_runs::ID_RUN_SLOT;
 
 /// What a shard is at one index, in hashes: equal on every replica.
 #[derive(Clone, Debug, PartialEq, Eq)]

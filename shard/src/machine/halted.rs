@@ -10,8 +10,14 @@ use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::usage::segment::Segment;
+use reckoner_core::usage::verdict::BatchVerdict;
+
 use super::apply::EntryResult;
-use super::command::{BatchVerdict, Halt, Outcome, UndonePart};
+use super::command::{Halt, Outcome, UndonePart};
 use super::encoding::codec::encode_outcome;
 use super::encoding::snapshot::SlotsReader;
 use super::encoding::snapshot_slot::write_slot_with_checksums;
@@ -19,10 +25,6 @@ use super::metering::target::account_of;
 use super::query::View;
 use super::record::root_row::halted_since;
 use super::state::{Blobs, LiveSlot, SlotData, State};
-use crate::base::id::{AccountId, Slot};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::CycleId;
-use crate::usage::segment::Segment;
 
 impl State {
     /// [`State::apply`] for an entry at which that panicked. The state must be as it was before the entry. Each part

@@ -4,17 +4,18 @@
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::placement::slot_of;
+use reckoner_core::usage::segment_writer::{HeadMode, Writer};
+
 use super::command::*;
 use super::encoding::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use super::invoicing::due::DueStep;
 use super::records::ArchiveCommand;
 use super::state::State;
-use super::tests::test_shard::*;
+use super::tests::support::test_shard::*;
 use super::v3::plain_fold::DoubleFold;
-use crate::base::refusal::Reason;
-use crate::base::rules::MACHINE_VERSION;
-use crate::placement::slot_of;
-use crate::usage::segment_writer::{HeadMode, Writer};
 
 const NUMBERED: HeadMode = HeadMode::Sequenced { epoch: 1, previous: None };
 

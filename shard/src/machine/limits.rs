@@ -1,14 +1,15 @@
 //! How much of each limit is used, so that nobody meets one unwarned. What a limit protects, and the way back from it,
 //! is said at its constant and in docs/reference/limits.md.
 
+use reckoner_core::usage::counter::{BUCKET_CELLS_MAX, LATE_CELLS_MAX};
+use reckoner_core::usage::deduplication::PRODUCERS_MAX;
+use reckoner_core::usage::ids::ID_BYTES;
+use reckoner_core::usage::observation::OBSERVATIONS_MAX;
+use reckoner_core::usage::series::{MEMBERS_PER_SLOT_MAX, METRICS_PER_SLOT_MAX, SERIES_PER_SLOT_MAX};
+
 use super::moves::level_outbox::LEVEL_RECORDS_MAX;
 use super::moves::transfer_table::TRANSFERS_PER_SLOT_MAX;
 use super::state::{HOMES_PER_SLOT_MAX, LiveSlot, State};
-use crate::usage::counter::{BUCKET_CELLS_MAX, LATE_CELLS_MAX};
-use crate::usage::deduplication::PRODUCERS_MAX;
-use crate::usage::ids::ID_BYTES;
-use crate::usage::observation::OBSERVATIONS_MAX;
-use crate::usage::series::{MEMBERS_PER_SLOT_MAX, METRICS_PER_SLOT_MAX, SERIES_PER_SLOT_MAX};
 
 /// One limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

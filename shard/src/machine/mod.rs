@@ -15,7 +15,6 @@ mod tests;
 
 pub mod admissible;
 pub mod apply;
-#[doc(hidden)]
 pub mod authorization;
 pub mod command;
 pub mod digest;
@@ -23,17 +22,14 @@ pub mod halted;
 pub mod limits;
 pub mod numbering;
 pub mod offboarding;
-#[doc(hidden)]
 pub mod preview;
 pub mod query;
-#[doc(hidden)]
 pub mod records;
 pub mod simulate;
 mod slot_table;
 pub mod state;
 pub mod takeover;
 pub mod totals;
-#[doc(hidden)]
 pub mod v3;
 
 #[cfg(test)]

@@ -5,8 +5,26 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_core::account::tree::{Account, Hierarchy};
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Slot};
+use reckoner_core::base::money::{Quantity, SCALE};
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::base::wide::power_of_ten;
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::{Catalogue, MeterIndex};
+use reckoner_core::pricing::document::record::EachRecord;
+use reckoner_core::pricing::document::{Aggregation, Bucket};
+use reckoner_core::usage::counter::{Counters, SideCell, SideKey, lane_of};
+use reckoner_core::usage::deduplication::Producer;
+use reckoner_core::usage::id_runs::{ID_RUN_SLOT, IdRuns};
+use reckoner_core::usage::observation::{self, Entry, Join, Observation, entries_of, joined};
+use reckoner_core::usage::series::{Dimensions, SeriesKey};
+use reckoner_rating::invoicing::cycle::{Cycles, Status};
+
 use super::invoicing::fold_source::FoldCounter;
-use super::metering::epochs::Epochs;
+use super::metering::producers::epochs::Epochs;
 use super::moves::migration_table::SlotMigrations;
 use super::record::customer::Customer;
 use super::records::Outbox;
@@ -14,23 +32,6 @@ use super::state::{
     CatalogueVersion, ContractVersion, Home, Identity, MeterRow, PendingCatalogue, RootRow, SlotData, State,
     check_owned, unknown_root,
 };
-use crate::account::tree::{Account, Hierarchy};
-use crate::base::hash::Hash;
-use crate::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Slot};
-use crate::base::money::{Quantity, SCALE};
-use crate::base::refusal::Refusal;
-use crate::base::time::{CycleId, Timestamp};
-use crate::base::wide::power_of_ten;
-use crate::billing::invoicing::cycle::{Cycles, Status};
-use crate::placement::slot_of;
-use crate::pricing::catalogue::{Catalogue, MeterIndex};
-use crate::pricing::document::{Aggregation, Bucket};
-use crate::pricing::document_record::EachRecord;
-use crate::usage::counter::{Counters, SideCell, SideKey, lane_of};
-use crate::usage::deduplication::Producer;
-use crate::usage::id_runs::{ID_RUN_SLOT, IdRuns};
-use crate::usage::observation::{self, Entry, Join, Observation, entries_of, joined};
-use crate::usage::series::{Dimensions, SeriesKey};
 
 /// The shard at one index.
 #[derive(Clone, Debug)]
@@ -277,7 +278,6 @@ impl View {
     }
 
     /// Decodes a customer once, instead of for each question about it.
-    #[doc(hidden)]
     pub fn expand(&mut self, root: &AccountId) -> Result<(), Refusal> {
         self.recalled = Some(self.root(root)?.expanded());
         Ok(())

@@ -1,16 +1,16 @@
 //! Rows to bills, bills in several steps, and what can be read from a bill: bytes, JSON, explanations.
 
 use proptest::prelude::*;
+use reckoner_core::base::money::{Money, checked_sum};
+use reckoner_core::base::refusal::Reason;
+use reckoner_rating::body::bill::{Line, Source};
+use reckoner_rating::body::codec::{CodecError, decode, encode};
+use reckoner_rating::body::explain::explain;
+use reckoner_rating::body::view::BillView;
+use reckoner_rating::invoicing::difference::difference;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::base::money::{Money, checked_sum};
-use crate::base::refusal::Reason;
-use crate::billing::body::bill::{Line, Source};
-use crate::billing::body::codec::{CodecError, decode, encode};
-use crate::billing::body::explain::explain;
-use crate::billing::body::view::BillView;
-use crate::billing::invoicing::difference::difference;
 
 struct Documents {
     catalogue: CatalogueDocument,
@@ -207,7 +207,7 @@ fn rows_of_other_months_and_corrections_count_as_in_a_cluster() {
 fn a_counter_never_passes_its_ceiling() {
     let mut documents = documents("total");
     documents.catalogue.skus[2].rate = Some("1000000000".to_owned());
-    documents.catalogue.meters[2].aggregation = crate::pricing::document::Aggregation::Sum;
+    documents.catalogue.meters[2].aggregation = reckoner_core::pricing::document::Aggregation::Sum;
     // 10^15 currency units at 10^9 each leave room for 10^6 calls.
     let full = [record("1", "a", "calls", "us", "999999", 1), record("2", "a", "calls", "us", "2", 1)];
     let simulated = simulate(&documents.simulation(&full, &[])).unwrap();

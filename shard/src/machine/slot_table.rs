@@ -3,7 +3,7 @@
 
 use std::ops::{Deref, Index, IndexMut};
 
-use crate::placement::SLOTS;
+use reckoner_core::placement::SLOTS;
 
 type Entry<S> = Option<Box<S>>;
 

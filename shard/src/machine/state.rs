@@ -8,13 +8,13 @@ use super::authorization::holds::{HoldTable, UnheldRecords};
 pub use super::command::CatalogueVersion;
 use super::command::{FileProgress, Halt, UndonePart};
 pub use super::customers::contract_version::{AutomaticBills, ContractVersion};
-use super::customers::profile_table::ProfileTable;
+use super::customers::profiles::table::ProfileTable;
 use super::encoding::wire_state;
 use super::invoicing::cycle_terms::CycleTerms;
 use super::invoicing::timetable::Timetable;
-use super::metering::epochs::Epochs;
 pub use super::metering::meter_row::MeterRow;
 pub(super) use super::metering::meter_row::join_of;
+use super::metering::producers::epochs::Epochs;
 use super::moves::level_outbox::LevelOutbox;
 use super::moves::migration_table::SlotMigrations;
 use super::moves::transfer_table::Transfers;
@@ -22,29 +22,30 @@ use super::numbering::register::NumberRegister;
 use super::pages::page_entry::PageEntry;
 use super::record::customer::{Customer, OpenSince};
 pub use super::record::root_row::{RootRow, governing, newest};
+use reckoner_core::account::directory::{ALWAYS, Directory, Membership};
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Slot};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{FIRST_MACHINE, Feature, MACHINE_VERSION, supports};
+use reckoner_core::base::sorted_map::SortedMap;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::placement::{SlotRange, slot_of};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::counter::Counters;
+use reckoner_core::usage::deduplication::{Deduplication, DeduplicationIndex};
+use reckoner_core::usage::id_runs::IdRuns;
+use reckoner_core::usage::id_shares::IdShares;
+use reckoner_core::usage::last_totals::LastTotals;
+use reckoner_core::usage::recent_ids::QueueSizes;
+use reckoner_core::usage::series::{SeriesIndex, SeriesTable};
+use reckoner_ledger::storage::slot_books::SlotBooks;
+use reckoner_terms::contract::Contract;
+
 use super::record::roots::Roots;
 use super::records::Outbox;
 use super::slot_table::SlotTable;
 use super::v3::cohort_state::{Cohorts, Promotion};
-use crate::account::directory::{ALWAYS, Directory, Membership};
-use crate::base::calendar::Calendar;
-use crate::base::hash::Hash;
-use crate::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Slot};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{FIRST_MACHINE, Feature, MACHINE_VERSION, supports};
-use crate::base::sorted_map::SortedMap;
-use crate::base::time::{CycleId, Timestamp};
-use crate::books::storage::slot_books::SlotBooks;
-use crate::contract::terms::Contract;
-use crate::placement::{SlotRange, slot_of};
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::counter::Counters;
-use crate::usage::deduplication::{Deduplication, DeduplicationIndex};
-use crate::usage::id_runs::IdRuns;
-use crate::usage::id_shares::IdShares;
-use crate::usage::last_totals::LastTotals;
-use crate::usage::recent_ids::QueueSizes;
-use crate::usage::series::{SeriesIndex, SeriesTable};
 
 /// Catalogues of one shard: one a seller and currency.
 pub const CATALOGUES_MAX: usize = 1_000;
@@ -70,7 +71,6 @@ pub trait Blobs {
     }
 
     /// Compiles a customer's terms. A node may cache the result under their key.
-    #[doc(hidden)]
     fn terms(&self, terms: &CycleTerms<'_>) -> Result<Option<Arc<Contract>>, Refusal> {
         terms.compile(|version| self.contract(version))
     }
@@ -82,7 +82,7 @@ pub struct Identity {
     pub slots: Vec<SlotRange>,
     /// Epoch of the shard map under which it owns them.
     pub epoch: u64,
-    /// Memory for ids, at [`crate::usage::ids::ID_BYTES`] each.
+    /// Memory for ids, at [`reckoner_core::usage::ids::ID_BYTES`] each.
     pub ids_bytes_max: u64,
 }
 
@@ -207,7 +207,6 @@ impl SlotData {
     }
 
     /// Whether a customer's personal data has been erased.
-    #[doc(hidden)]
     pub fn is_erased(&self, number: u32) -> bool {
         self.customer_profiles.get(number).is_erased
     }
@@ -551,7 +550,6 @@ impl State {
     }
 
     /// Compiled versions of everything that is in use, so that applying never has to stop half way.
-    #[doc(hidden)]
     pub fn load(&mut self, blobs: &dyn Blobs) -> Result<(), Halt> {
         if self.is_loaded {
             return Ok(());

@@ -1,7 +1,8 @@
 //! What a shard holds in memory, for a status. It takes no view: that would make the next writes copy chunks.
 
+use reckoner_core::usage::ids::ID_BYTES;
+
 use super::state::State;
-use crate::usage::ids::ID_BYTES;
 
 /// Sums over all slots of a shard.
 #[derive(Clone, Debug, Default)]

@@ -13,19 +13,19 @@ use std::sync::Arc;
 use reckoner_bills::machine::{Machine, push_rows};
 use reckoner_bills::split::check_split;
 use reckoner_bills::table::{Cells, Tables};
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::{Money, print_scaled};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_files::documents::{Document, check, join_plans, read_source};
+use reckoner_files::source::finding::Source;
 use reckoner_files::usage::UsageReader;
-use reckoner_sdk::source::finding::Source;
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::{Money, print_scaled};
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::body::bill::{BillBody, LineKind, Source as Origin};
-use reckoner_shard::billing::body::codec::{decode, encode};
-use reckoner_shard::contract::document::ContractDocument;
+use reckoner_rating::body::bill::{BillBody, LineKind, Source as Origin};
+use reckoner_rating::body::codec::{decode, encode};
 use reckoner_shard::machine::simulate::{Simulation, simulate};
-use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::usage::record::UsageRecord;
+use reckoner_terms::document::ContractDocument;
 
 /// A file's documents and usage.
 struct Case {

@@ -4,16 +4,16 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::money::print_scaled;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_files::documents::{Document, read_files};
 use reckoner_files::usage::UsageReader;
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::money::print_scaled;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::contract::document::ContractDocument;
+use reckoner_rating::body::bill::BillBody;
 use reckoner_shard::machine::simulate::{Simulation, SimulationResult, simulate};
-use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::usage::record::UsageRecord;
+use reckoner_terms::document::ContractDocument;
 use serde_json::Value;
 
 fn folder(name: &str) -> PathBuf {

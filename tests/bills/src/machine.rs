@@ -4,33 +4,31 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::hash::Hash;
-use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::rules::{Feature, MACHINE_VERSION, supports};
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::body::bill::{BillBody, postings};
-use reckoner_shard::billing::body::codec::{body_hash, encode};
-use reckoner_shard::billing::fold::fold;
-use reckoner_shard::billing::invoicing::cycle::BillHash;
-use reckoner_shard::billing::pro_forma::pro_forma;
-use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::machine::command::{
-    BatchVerdict, BilledRoot, Command, CommandOutcome, Done, Effect, Outcome, UsageNotes, Verdict,
-};
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, ShardId};
+use reckoner_core::base::rules::{Feature, MACHINE_VERSION, supports};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::placement::{SLOTS, SlotRange, slot_of};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_core::usage::id_runs::{ID_RUN_SLOT, IdFindings, decode_ids, run_entries};
+use reckoner_core::usage::record::UsageRecord;
+use reckoner_core::usage::segment::Reference;
+use reckoner_core::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_core::usage::verdict::{BatchVerdict, Verdict};
+use reckoner_rating::body::bill::{BillBody, postings};
+use reckoner_rating::body::codec::{body_hash, encode};
+use reckoner_rating::fold::fold;
+use reckoner_rating::invoicing::cycle::BillHash;
+use reckoner_rating::pro_forma::pro_forma;
+use reckoner_shard::machine::command::{BilledRoot, Command, CommandOutcome, Done, Effect, Outcome, UsageNotes};
 use reckoner_shard::machine::encoding::codec::{decode_outcome, encode_commands, encode_noted_usage_entry};
 use reckoner_shard::machine::invoicing::billing_runs::UsageSelection;
 use reckoner_shard::machine::invoicing::history::HistoryPage;
 use reckoner_shard::machine::state::{Blobs, State};
-use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::usage::id_runs::ID_RUN_SLOT;
-use reckoner_shard::usage::id_runs::{IdFindings, decode_ids, run_entries};
-use reckoner_shard::usage::record::UsageRecord;
-use reckoner_shard::usage::segment::Reference;
-use reckoner_shard::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_terms::document::ContractDocument;
 
 /// Bytes of ids that the machine keeps: enough that no test outlives them.
 const IDS_BYTES_MAX: u64 = 64 << 20;

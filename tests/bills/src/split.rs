@@ -1,10 +1,10 @@
 //! Compares a contract with its base and its holdings.
 
-use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::contract::holdings::split::SplitContract;
-use reckoner_shard::contract::holdings::terms::SharedInputs;
-use reckoner_shard::contract::shared::merge::TermsSource;
-use reckoner_shard::contract::terms::Contract;
+use reckoner_terms::contract::Contract;
+use reckoner_terms::document::ContractDocument;
+use reckoner_terms::holdings::split::SplitContract;
+use reckoner_terms::holdings::terms::SharedInputs;
+use reckoner_terms::shared::merge::TermsSource;
 
 /// Asserts that a split contract joins to the same document and compiles to the same terms, which give the same lines.
 pub fn check_split(document: &ContractDocument, shared: Option<SharedInputs<'_>>) {

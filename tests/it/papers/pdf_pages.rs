@@ -1,9 +1,9 @@
 //! Reads a long PDF invoice back with poppler.
 
+use reckoner_core::base::money::Money;
 use reckoner_render::invoice::fetch::InvoiceReader;
 use reckoner_render::invoice::print::{Format, print};
 use reckoner_sdk::task::Offload;
-use reckoner_shard::base::money::Money;
 use reckoner_tests::shop::Shop;
 use reckoner_tests::skip;
 use serde_json::json;

@@ -7,7 +7,7 @@
 use std::ops::RangeInclusive;
 
 use jiff::Timestamp;
-use reckoner_shard::books::notify::burst::BurstDetector;
+use reckoner_ledger::notify::burst::BurstDetector;
 
 const LEARNING_HOURS: usize = 72;
 const WEEK_HOURS: usize = 168;

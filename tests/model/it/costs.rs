@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use reckoner_model::fold::case::Case;
 use reckoner_model::sample;
-use reckoner_shard::billing::body::bill::{BillBody, LineKind, PricePart, Source};
-use reckoner_shard::billing::costs::daily_costs;
-use reckoner_shard::billing::fold::fold;
-use reckoner_shard::billing::input::FoldInput;
+use reckoner_rating::body::bill::{BillBody, LineKind, PricePart, Source};
+use reckoner_rating::costs::daily_costs;
+use reckoner_rating::fold::fold;
+use reckoner_rating::input::FoldInput;
 
 const CASES: u64 = 2_000;
 

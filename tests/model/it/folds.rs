@@ -7,12 +7,12 @@
 use std::time::Duration;
 
 use rand::{SeedableRng, rngs::SmallRng};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::CatalogueDocument;
 use reckoner_model::draw::catalogue;
 use reckoner_model::fold::case::Case;
 use reckoner_model::fold::{injected_bugs, soak};
 use reckoner_model::sample;
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::CatalogueDocument;
 
 /// Bills of one run of the quick suite.
 const FOLDS: u64 = 6_000;

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use rand::{Rng, SeedableRng, rngs::SmallRng, seq::SliceRandom};
+use reckoner_core::base::money::Money;
 use reckoner_model::differential::{DifferentialTest, Push, slot_of_root};
 use reckoner_model::draw::words::{chance, one, quantity};
 use reckoner_model::draw::{catalogue, contract, fees, hierarchy, refine, spread, usage};
@@ -17,8 +18,7 @@ use reckoner_model::model::ledger::{SendMode, SentRecord};
 use reckoner_model::model::record::Row;
 use reckoner_model::model::series::{is_summed, list, text};
 use reckoner_model::sample;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::invoicing::kind::Cause;
+use reckoner_rating::invoicing::kind::Cause;
 use serde_json::{Value, json};
 
 /// Histories of one run: the quick suite's share of two minutes.

@@ -3,15 +3,15 @@
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use reckoner_bills::split::check_split;
+use reckoner_core::base::rules::Rules;
+use reckoner_core::parties::location::Location;
+use reckoner_core::parties::residence::Residence;
+use reckoner_core::pricing::catalogue::Catalogue;
 use reckoner_model::draw::{catalogue, contract, fees, hierarchy};
 use reckoner_model::sample;
-use reckoner_shard::base::location::Location;
-use reckoner_shard::base::residence::Residence;
-use reckoner_shard::base::rules::Rules;
-use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::contract::holdings::terms::SharedInputs;
-use reckoner_shard::contract::shared::basis::TermsBasis;
-use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_terms::document::ContractDocument;
+use reckoner_terms::holdings::terms::SharedInputs;
+use reckoner_terms::shared::basis::TermsBasis;
 use serde_json::{Value, json};
 
 const SEPTEMBER: u32 = 2026 * 12 + 8;

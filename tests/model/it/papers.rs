@@ -7,8 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use reckoner_core::base::money::Money;
+use reckoner_core::parties::party::InvoiceLayout;
 use reckoner_model::customer::life::bills_of;
 use reckoner_model::sample;
+use reckoner_rating::adjustments::refund::{check_line, refund_under};
+use reckoner_rating::body::bill::{BillBody, LineKind, drawn};
+use reckoner_rating::body::codec::{body_hash, encode};
+use reckoner_rating::invoicing::kind::Refund;
 use reckoner_render::export::dataset::Dataset;
 use reckoner_render::export::run::{Piece, Totals, render};
 use reckoner_render::export::table::{Cell, Row, csv_header};
@@ -16,12 +22,6 @@ use reckoner_render::invoice::html;
 use reckoner_render::invoice::issued::{Invoice, Seller, kind_of};
 use reckoner_render::invoice::itemized::model::ItemizedInvoice;
 use reckoner_render::invoice::summary::{SumKind, summary};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::party::InvoiceLayout;
-use reckoner_shard::billing::adjustments::refund::{check_line, refund_under};
-use reckoner_shard::billing::body::bill::{BillBody, LineKind, drawn};
-use reckoner_shard::billing::body::codec::{body_hash, encode};
-use reckoner_shard::billing::invoicing::kind::Refund;
 
 const BILLS: u64 = 1_000;
 

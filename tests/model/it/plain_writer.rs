@@ -8,24 +8,24 @@ use std::sync::Arc;
 
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
+use reckoner_core::account::document::{Close, Grace};
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::rules::Rules;
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_core::pricing::catalogue::{Catalogue, Meter};
+use reckoner_core::usage::series::SeriesKey;
 use reckoner_model::compare::key_of;
 use reckoner_model::draw::words::{chance, decimal, one};
 use reckoner_model::draw::{catalogue, contract, fees, refine, terms, usage};
 use reckoner_model::model::series::list;
 use reckoner_model::sample;
-use reckoner_shard::account::document::{Close, Grace};
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::rules::Rules;
-use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
-use reckoner_shard::billing::body::bill::{BillBody, Source};
-use reckoner_shard::billing::body::codec::{body_hash, encode};
-use reckoner_shard::billing::fold::fold;
-use reckoner_shard::billing::input::{Counter, FoldInput};
-use reckoner_shard::billing::v1::plain_bill::{PlainCustomer, PlainWriter};
-use reckoner_shard::contract::terms::Contract;
-use reckoner_shard::pricing::catalogue::{Catalogue, Meter};
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_rating::body::bill::{BillBody, Source};
+use reckoner_rating::body::codec::{body_hash, encode};
+use reckoner_rating::fold::fold;
+use reckoner_rating::input::{Counter, FoldInput};
+use reckoner_rating::v1::plain_bill::{PlainCustomer, PlainWriter};
+use reckoner_terms::contract::Contract;
 use serde_json::{Value, json};
 
 /// Catalogues of one run of the quick suite, each with a contract and [`NAMES`].

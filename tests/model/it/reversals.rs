@@ -1,13 +1,13 @@
 //! Reversals return each part of a charge to its funder, and the journal carries prepayments at their purchase value.
 //! All expected amounts are worked out beside them.
 
+use reckoner_core::base::money::Money;
 use reckoner_model::journal::{Journal, PREPAYMENTS, RECEIVABLE, TAX, invoice, transaction};
+use reckoner_rating::body::bill::BillBody;
 use reckoner_render::export::dataset::Dataset;
 use reckoner_render::export::run::{Piece, render};
 use reckoner_render::export::table::{Cell, Row};
 use reckoner_render::invoice::issued::Invoice;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::body::bill::BillBody;
 use reckoner_shard::machine::simulate::{Simulation, simulate};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

@@ -2,13 +2,13 @@
 
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
+use reckoner_core::base::time::{DAY, Timestamp};
+use reckoner_core::usage::series::SeriesKey;
 use reckoner_model::fold::case::Case;
 use reckoner_model::sample;
-use reckoner_shard::base::time::{DAY, Timestamp};
-use reckoner_shard::billing::fold::fold;
-use reckoner_shard::billing::input::{Counter, FoldInput};
+use reckoner_rating::fold::fold;
+use reckoner_rating::input::{Counter, FoldInput};
 use reckoner_shard::machine::authorization::rater::Rater;
-use reckoner_shard::usage::series::SeriesKey;
 use serde_json::json;
 
 const CASES: u64 = 2_000;

@@ -6,11 +6,11 @@ use jiff::ToSpan as _;
 use jiff::civil::{Date, date};
 use rand::Rng as _;
 use rand::rngs::SmallRng;
+use reckoner_core::base::money::Money;
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_model::model::exact::{self, exact};
 use reckoner_model::model::series::list;
-use reckoner_shard::base::money::Money;
 use reckoner_shard::machine::simulate::{Simulation, simulate};
-use reckoner_shard::usage::record::UsageRecord;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 

@@ -12,8 +12,8 @@ mod same;
 use deal::{Deal, MONTHS};
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
+use reckoner_core::base::money::Money;
 use reckoner_model::sample;
-use reckoner_shard::base::money::Money;
 use serde_json::{Value, json};
 
 /// The deals of each form of a law, in a whole run.

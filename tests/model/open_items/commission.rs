@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::rules::{MACHINE_VERSION, Rules};
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::fold::fold;
-use reckoner_shard::billing::input::{Counter, FoldInput};
-use reckoner_shard::billing::invoicing::cycle::post;
-use reckoner_shard::contract::balance::BalanceKey;
-use reckoner_shard::contract::terms::Contract;
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::rules::{MACHINE_VERSION, Rules};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_rating::fold::fold;
+use reckoner_rating::input::{Counter, FoldInput};
+use reckoner_rating::invoicing::cycle::post;
+use reckoner_terms::balance::BalanceKey;
+use reckoner_terms::contract::Contract;
 use serde_json::{Value, json};
 
 use crate::documents::read;

@@ -1,7 +1,7 @@
 //! Coupons for a yearly fee that is already invoiced. The plan `year` costs 1 a day from 1 January.
 
-use reckoner_shard::base::money::Money;
-use reckoner_shard::contract::grant_request::Benefit;
+use reckoner_core::base::money::Money;
+use reckoner_terms::changes::grant_request::Benefit;
 use serde_json::{Value, json};
 
 use crate::customer::Customer;

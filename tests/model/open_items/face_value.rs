@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::rules::MACHINE_VERSION;
 use reckoner_model::journal::{PREPAYMENTS, transaction};
 use reckoner_render::export::face_value::remainders;
 use reckoner_render::invoice::issued::Invoice;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::rules::MACHINE_VERSION;
 use serde_json::{Value, json};
 
 use crate::customer::Customer;

@@ -1,11 +1,11 @@
 //! The lines and the sums of printed invoices.
 
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::pricing::catalogue::Catalogue;
 use reckoner_render::invoice::html;
 use reckoner_render::invoice::issued::{Invoice, days};
 use reckoner_render::invoice::itemized::model::{InvoiceLine, ItemizedInvoice};
-use reckoner_shard::base::rules::MACHINE_VERSION;
-use reckoner_shard::contract::grant_request::Benefit;
-use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_terms::changes::grant_request::Benefit;
 use serde_json::{Value, json};
 
 use crate::customer::Customer;

@@ -1,9 +1,9 @@
 //! The months of coupons and credits. A monthly plan costs 30, a quarterly one 300 and a yearly one 1,200.
 
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::rules::MACHINE_VERSION;
-use reckoner_shard::contract::grant_request::Benefit;
-use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_terms::changes::grant_request::Benefit;
 use serde_json::{Value, json};
 
 use crate::customer::Customer;

@@ -1,6 +1,6 @@
 //! The preview of a subscription change agrees with the bills that follow it.
 
-use reckoner_shard::base::money::Money;
+use reckoner_core::base::money::Money;
 use serde_json::{Value, json};
 
 use crate::documents::{dollars, vat};

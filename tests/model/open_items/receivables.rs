@@ -1,6 +1,6 @@
 //! The ledger of a customer whose catalogue has no collection policy.
 
-use reckoner_shard::base::rules::MACHINE_VERSION;
+use reckoner_core::base::rules::MACHINE_VERSION;
 
 use crate::customer::Customer;
 use crate::stories::{ALL, check};

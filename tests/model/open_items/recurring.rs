@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::CycleId;
+use reckoner_ledger::fee_shares::{credited_cycles, fee_shares, has_dated_discount};
+use reckoner_ledger::revenue::RevenueSums;
 use reckoner_render::books::revenue::{recurring_revenue, revenue_shares};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::books::fee_shares::{credited_cycles, fee_shares, has_dated_discount};
-use reckoner_shard::books::revenue::RevenueSums;
-use reckoner_shard::contract::grant_request::Benefit;
+use reckoner_terms::changes::grant_request::Benefit;
 use serde_json::{Value, json};
 
 use crate::customer::Customer;

@@ -3,9 +3,9 @@
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng, SeedableRng};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::rules::MACHINE_VERSION;
-use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::pricing::catalogue::Catalogue;
 use serde_json::{Value, json};
 
 use crate::customer::Customer;

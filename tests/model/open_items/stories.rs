@@ -1,10 +1,10 @@
 //! Ordinary stories, with their amounts worked out beside them.
 
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::rules::MACHINE_VERSION;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::contract::grant_request::Benefit;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::base::time::Timestamp;
 use reckoner_shard::machine::command::{Command, CommandOutcome};
+use reckoner_terms::changes::grant_request::Benefit;
 use serde_json::{Value, json};
 
 use crate::customer::Customer;

@@ -1,7 +1,7 @@
 //! The twelfth decimal of a prorated amount decides no tie, from machine version 3 on.
 
-use reckoner_shard::base::rules::MACHINE_VERSION;
-use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::pricing::catalogue::Catalogue;
 use serde_json::json;
 
 use crate::customer::Customer;

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::base::time::{CycleId, Timestamp};
 use reckoner_model::sample;
+use reckoner_rating::body::bill::{BalanceChange, LineKind, Source};
 use reckoner_render::invoice::itemized::model::ItemizedInvoice;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::rules::MACHINE_VERSION;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::body::bill::{BalanceChange, LineKind, Source};
-use reckoner_shard::contract::balance::BalanceKind;
-use reckoner_shard::contract::grant_request::Benefit;
+use reckoner_terms::balance::BalanceKind;
+use reckoner_terms::changes::grant_request::Benefit;
 use serde_json::{Value, json};
 
 use crate::customer::Customer;

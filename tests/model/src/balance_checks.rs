@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::body::bill::{BillBody, Line, Source};
-use reckoner_shard::billing::clauses::stage_amount::USED_SINCE;
-use reckoner_shard::billing::invoicing::cycle::{Cycles, Posting};
-use reckoner_shard::billing::invoicing::kind::Kind;
-use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
-use reckoner_shard::pricing::order::Stage;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::pricing::order::Stage;
+use reckoner_rating::body::bill::{BillBody, Line, Source};
+use reckoner_rating::clauses::stage_amount::USED_SINCE;
+use reckoner_rating::invoicing::cycle::{Cycles, Posting};
+use reckoner_rating::invoicing::kind::Kind;
+use reckoner_terms::balance::{BalanceKey, BalanceKind};
 
 use crate::differential::{DifferentialTest, cycle_id};
 use crate::model::calendar::{Cycle, cycle_name};

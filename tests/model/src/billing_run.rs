@@ -3,9 +3,9 @@
 //! product needs no switch for it. The bugs themselves are in `customer/injected_bugs.rs`.
 
 use reckoner_bills::machine::Store;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::billing::fold::fold;
-use reckoner_shard::billing::invoicing::difference::after;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::fold::fold;
+use reckoner_rating::invoicing::difference::after;
 use reckoner_shard::machine::invoicing::fold_source::FoldSource;
 use reckoner_shard::machine::query::View;
 

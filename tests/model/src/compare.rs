@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::billing::body::bill::{BillBody, Line as EngineLine, Source, postings};
-use reckoner_shard::contract::balance::BalanceKind;
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_rating::body::bill::{BillBody, Line as EngineLine, Source, postings};
+use reckoner_terms::balance::BalanceKind;
 
 use crate::model::bill::Bills;
 use crate::model::currency::Exchange;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::body::bill::{BillBody, Line, Source};
-use reckoner_shard::contract::balance::BalanceKind;
-use reckoner_shard::pricing::order::Stage;
+use reckoner_core::base::money::Money;
+use reckoner_core::pricing::order::Stage;
+use reckoner_rating::body::bill::{BillBody, Line, Source};
+use reckoner_terms::balance::BalanceKind;
 
 use crate::compare::series_of;
 use crate::differential::DifferentialTest;

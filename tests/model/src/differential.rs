@@ -4,26 +4,25 @@
 use std::collections::BTreeMap;
 
 use reckoner_bills::machine::Machine;
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::hash::Hash;
-use reckoner_shard::base::id::{AccountId, Slot};
-use reckoner_shard::base::money::{parse_scaled, print_scaled};
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::base::time::{CycleId, DAY, Period, Timestamp};
-use reckoner_shard::billing::body::bill::{BillBody, postings};
-use reckoner_shard::billing::body::codec::{body_hash, encode};
-use reckoner_shard::billing::invoicing::cycle::BillHash;
-use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::machine::command::{
-    BatchVerdict, BilledRoot, Command, CommandOutcome, Done, FileProgress, NO_SERIES, Verdict,
-};
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::base::money::{parse_scaled, print_scaled};
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::{CycleId, DAY, Period, Timestamp};
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_core::usage::ids::ID_BYTES;
+use reckoner_core::usage::segment::Reference;
+use reckoner_core::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_core::usage::verdict::{BatchVerdict, NO_SERIES, Verdict};
+use reckoner_rating::body::bill::{BillBody, postings};
+use reckoner_rating::body::codec::{body_hash, encode};
+use reckoner_rating::invoicing::cycle::BillHash;
+use reckoner_shard::machine::command::{BilledRoot, Command, CommandOutcome, Done, FileProgress};
 use reckoner_shard::machine::invoicing::billing_runs::UsageSelection;
-use reckoner_shard::placement::slot_of;
-use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::usage::ids::ID_BYTES;
-use reckoner_shard::usage::segment::Reference;
-use reckoner_shard::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_terms::document::ContractDocument;
 use serde_json::Value;
 
 use crate::billing_run::{BillingRun, InjectedBug};
@@ -374,7 +373,7 @@ impl DifferentialTest {
     /// What a node does before it proposes usage: tells the shard the epoch that the producer's home drew.
     fn tell(&mut self, producer: &str) {
         self.ledger.homes.forget(self.machine.stamp.0 / DAY);
-        let id: reckoner_shard::base::id::ProducerId = producer.parse().expect("drawn names are good");
+        let id: reckoner_core::base::id::ProducerId = producer.parse().expect("drawn names are good");
         let epoch = self.machine.state.view().producer(&id).map_or(0, |home| home.epoch);
         if epoch > 0 && self.open(producer, Some(epoch), None).is_some() {
             self.machine.done(Command::FenceProducer { producer: id, epoch });

@@ -3,18 +3,18 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::money::Money;
+use reckoner_rating::adjustments::refund::refund_under;
+use reckoner_rating::body::bill::{BillBody, LineKind, Source};
+use reckoner_rating::body::codec::{body_hash, encode};
+use reckoner_rating::invoicing::cycle::post;
+use reckoner_rating::invoicing::kind::Refund;
 use reckoner_render::books::revenue::revenue_shares;
 use reckoner_render::books::tax::tax_amounts;
 use reckoner_render::export::dataset::Dataset;
 use reckoner_render::export::run::{Piece, render};
 use reckoner_render::invoice::issued::Invoice;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::adjustments::refund::refund_under;
-use reckoner_shard::billing::body::bill::{BillBody, LineKind, Source};
-use reckoner_shard::billing::body::codec::{body_hash, encode};
-use reckoner_shard::billing::invoicing::cycle::post;
-use reckoner_shard::billing::invoicing::kind::Refund;
-use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
+use reckoner_terms::balance::{BalanceKey, BalanceKind};
 
 pub const RECEIVABLE: &str = "Assets:Receivable";
 pub const TAX: &str = "Liabilities:Tax";

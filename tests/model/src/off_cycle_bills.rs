@@ -3,20 +3,20 @@
 
 use std::collections::BTreeMap;
 
-use reckoner_shard::base::hash::Hash;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::billing::adjustments::refund::refund_under;
-use reckoner_shard::billing::body::bill::{BalanceChange, BillBody, postings};
-use reckoner_shard::billing::body::codec::{body_hash, encode};
-use reckoner_shard::billing::invoicing::cycle::Posting;
-use reckoner_shard::billing::invoicing::kind::{Cause, Refund};
-use reckoner_shard::contract::balance::BalanceKind;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::order::Stage;
+use reckoner_rating::adjustments::refund::refund_under;
+use reckoner_rating::body::bill::{BalanceChange, BillBody, postings};
+use reckoner_rating::body::codec::{body_hash, encode};
+use reckoner_rating::invoicing::cycle::Posting;
+use reckoner_rating::invoicing::kind::{Cause, Refund};
 use reckoner_shard::machine::command::{BilledRoot, Command, CommandOutcome, Done};
 use reckoner_shard::machine::invoicing::billing_runs::UsageSelection;
-use reckoner_shard::placement::slot_of;
-use reckoner_shard::pricing::order::Stage;
+use reckoner_terms::balance::BalanceKind;
 
 use crate::compare::ComparedBills;
 use crate::credit_checks::check_credited_amount;

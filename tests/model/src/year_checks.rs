@@ -4,13 +4,13 @@
 
 use std::collections::BTreeMap;
 
-use reckoner_shard::base::money::{Money, Quantity};
-use reckoner_shard::billing::body::bill::{BillBody, PricePart, Source};
-use reckoner_shard::contract::balance::BalanceKind;
-use reckoner_shard::pricing::catalogue::{Catalogue, Price};
-use reckoner_shard::pricing::document::{CatalogueDocument, RoundingAt};
-use reckoner_shard::pricing::document_pool::PoolPeriod;
-use reckoner_shard::pricing::pool::SplitKey;
+use reckoner_core::base::money::{Money, Quantity};
+use reckoner_core::pricing::catalogue::{Catalogue, Price};
+use reckoner_core::pricing::document::pool::PoolPeriod;
+use reckoner_core::pricing::document::{CatalogueDocument, RoundingAt};
+use reckoner_core::pricing::pool::SplitKey;
+use reckoner_rating::body::bill::{BillBody, PricePart, Source};
+use reckoner_terms::balance::BalanceKind;
 use serde_json::Value;
 
 use crate::differential::DifferentialTest;

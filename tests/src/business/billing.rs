@@ -6,23 +6,23 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::usage::record::UsageRecord;
+use reckoner_core::usage::verdict::Verdict;
 use reckoner_intake::totals::TotalList;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{BillSummary, CreateCustomerRequest, ListEventsRequest, RefundRequest, VoidRequest};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::machine::command::Verdict;
-use reckoner_shard::usage::record::UsageRecord;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::changes;
 use super::terms::{CATALOGUE, ENTERPRISE, NUMBER_PREFIX, PRICE_DAY, Terms};
-use crate::imported_customers::{close_all, insist, push};
-use crate::marketplace::close;
 use crate::oracle::thousandths;
-use crate::producers::draw_row;
+use crate::participants::imported_customers::{close_all, insist, push};
+use crate::participants::marketplace::close;
+use crate::participants::producers::draw_row;
 use crate::world::World;
 
 pub struct BillingClerk {

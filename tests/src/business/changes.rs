@@ -6,6 +6,9 @@ use futures::FutureExt as _;
 use futures::future::try_join_all;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::time::CycleId;
+use reckoner_files::source::completion;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::rpc::documents::PUT_CUSTOMER;
@@ -13,14 +16,12 @@ use reckoner_sdk::proto::{
     AddAccountRequest, GrantCreditRequest, JobReply, PutDocumentRequest, SetPriceRequest, ShowProfileRequest,
     SubmitRequest, UpdateProfileRequest,
 };
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::time::CycleId;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::terms::{CATALOGUE, ENTERPRISE, FIRST_RATE, NUMBER_PREFIX, PRICE_DAY, Terms};
 use crate::cluster::{self, Machine};
-use crate::imported_customers::insist;
+use crate::participants::imported_customers::insist;
 use crate::push::document;
 use crate::world::World;
 
@@ -154,7 +155,8 @@ pub async fn check_in_force(client: &Client, terms: &Terms) -> turmoil::Result {
     let (customer, name) = (ENTERPRISE.parse()?, CATALOGUE.parse()?);
     let tree =
         HierarchyDocument::from_json(&insist(async || client.documents(&customer, None).await).await?.hierarchy)?;
-    let catalogue = insist(async || client.newest_catalogue(&name).await).await?.ok_or("the catalogue is lost")?;
+    let catalogue =
+        insist(async || completion::newest_catalogue(client, &name).await).await?.ok_or("the catalogue is lost")?;
     let request = ShowProfileRequest { customer: ENTERPRISE.to_owned(), freshness: None };
     let metadata: Value =
         serde_json::from_slice(&insist(async || client.show_profile(request.clone()).await).await?.metadata)?;

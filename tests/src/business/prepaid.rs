@@ -6,6 +6,9 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
+use reckoner_core::base::money::{Money, Quantity};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_sdk::client::{Authorization, Client};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
@@ -13,13 +16,10 @@ use reckoner_sdk::proto::{
     ReleaseAuthorizationRequest, VerdictKind,
 };
 use reckoner_sdk::wire::usage::row;
-use reckoner_shard::base::money::{Money, Quantity};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::usage::record::UsageRecord;
 use serde_json::json;
 
 use super::changes::{catalogue, submit};
-use crate::imported_customers::insist;
+use crate::participants::imported_customers::insist;
 use crate::world::World;
 
 /// The name of its machine, its producer, the customer and the catalogue.

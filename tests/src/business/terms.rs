@@ -2,7 +2,7 @@
 
 use rand::Rng as _;
 use rand::rngs::SmallRng;
-use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
 
 pub const CATALOGUE: &str = "business";
 pub const NUMBER_PREFIX: &str = "B-";

@@ -6,16 +6,16 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::{CycleId, Timestamp};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{
     AllowanceRequest, CreateCustomerRequest, ListEventsRequest, ReadCustomerAuditRequest, RefundRequest, TopUpRequest,
 };
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::{CycleId, Timestamp};
 use tokio::time::sleep;
 
 use super::changes::{catalogue, put_customer, submit};
-use crate::imported_customers::{insist, push};
+use crate::participants::imported_customers::{insist, push};
 use crate::world::World;
 
 /// The name of the customer and of its catalogue.

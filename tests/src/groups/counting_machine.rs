@@ -12,7 +12,7 @@ use reckoner_raft::machine::{ChunkSink, ChunkSource, CommittedEntry, Frozen, Hal
 use serde::{Deserialize, Serialize};
 
 use super::{Push, World};
-use crate::cluster_bugs::ClusterBug;
+use crate::faults::cluster_bugs::ClusterBug;
 
 /// The machine: the last number of each producer and the sum of what was new.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -12,10 +12,10 @@ const USERS: &[&str] = &[
     "shard/src/machine/pages/issued_month.rs",
     "shard/src/machine/record/roots.rs",
     "shard/src/machine/state.rs",
-    "node/server/src/drive/invoicing/cycle_clock.rs",
-    "node/server/src/peers/resources.rs",
-    "node/server/src/replica/due_work.rs",
-    "node/server/src/replica/plain_folds.rs",
+    "node/cluster/src/background/invoicing/cycle_clock.rs",
+    "node/cluster/src/peers/resources.rs",
+    "node/cluster/src/replica/due_work.rs",
+    "node/cluster/src/replica/plain_folds.rs",
 ];
 
 fn is_test(path: &str) -> bool {

@@ -2,5 +2,6 @@
 
 mod docs;
 mod frozen;
+mod layout;
 mod optional_tools;
 mod tidy;

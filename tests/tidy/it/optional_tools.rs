@@ -22,11 +22,11 @@ const EXEMPTIONS: &[(&str, &str, &str)] = &[
     ("tests/compatibility/record.py", "runs git", "only a maintainer runs it"),
     ("tests/finance/test_example_app.py", "imports app", "it is examples/ai-api, whose packages the test asks for"),
     ("tests/it/processes.rs", "runs program", "it is this crate's binary"),
-    ("tests/src/network_namespaces.rs", "runs nsenter", "`enter` has asked for it"),
-    ("tests/src/network_namespaces.rs", "runs program", "it is a node, or `enter` has asked for it"),
+    ("tests/src/processes/network_namespaces.rs", "runs nsenter", "`enter` has asked for it"),
+    ("tests/src/processes/network_namespaces.rs", "runs program", "it is a node, or `enter` has asked for it"),
     ("tests/src/soak.rs", "runs program", "it is this crate's binary"),
-    ("tests/src/soak_log.rs", "runs program", "only a soak runs git"),
-    ("tests/src/soak_properties.rs", "runs std::env::var_os", "it is cargo"),
+    ("tests/src/soak/log.rs", "runs program", "only a soak runs git"),
+    ("tests/src/soak/properties.rs", "runs std::env::var_os", "it is cargo"),
 ];
 
 /// A line number, and what the line does without the helper.

@@ -18,7 +18,7 @@ const THREADS_IN: &[&str] = &[
     "raft/src/store/database_test.rs",
     "raft/src/store/engine.rs",
     "raft/src/store/removal.rs",
-    "node/server/src/base/workers.rs",
+    "node/runtime/src/workers.rs",
     "node/tests/binary.rs",
 ];
 
@@ -26,11 +26,11 @@ const THREADS_IN: &[&str] = &[
 const VERSION_COMPARISONS_IN: &[&str] = &[
     "client/files/src/bundle.rs",
     "node/server/src/api/admin/health.rs",
-    "node/server/src/apply/upgrade.rs",
-    "node/server/src/drive/admin/versions.rs",
-    "node/server/src/drive/moves/slot_migration.rs",
-    "node/server/src/replica/actor.rs",
-    "node/server/src/replica/shard.rs",
+    "node/cluster/src/apply/upgrade.rs",
+    "node/cluster/src/background/admin/versions.rs",
+    "node/cluster/src/background/moves/slot_migration.rs",
+    "node/cluster/src/replica/actor.rs",
+    "node/cluster/src/replica/shard.rs",
     "shard/src/machine/apply.rs",
     "shard/src/machine/encoding/snapshot.rs",
     "shard/src/machine/v3/v1.rs",
@@ -40,32 +40,39 @@ const VERSION_COMPARISONS_IN: &[&str] = &[
 const DOORS_WITH_LOGIC: &[(&str, &str)] = &[("client/cli/src/lib.rs", "the switchboard of all verbs")];
 
 /// Each package of the workspace, with the others that its library and programs may depend on.
-const PACKAGES: &[(&str, &str)] = &[
-    ("shard", ""),
+pub const PACKAGES: &[(&str, &str)] = &[
+    ("shard/core", ""),
+    ("shard/terms", "core"),
+    ("shard/rating", "core terms"),
+    ("shard/ledger", "core terms rating"),
+    ("shard", "core terms rating ledger"),
     ("raft", ""),
     ("client/proto", ""),
-    ("client/sdk", "shard proto"),
-    ("client/files", "shard sdk"),
-    ("client/intake", "shard sdk"),
-    ("client/render", "shard sdk"),
-    ("client/cli", "shard sdk files intake render"),
-    ("node/server", "shard raft sdk files intake render"),
-    ("node", "shard raft sdk files cli server"),
-    ("bench", "shard sdk files render server"),
+    ("client/sdk", "core proto"),
+    ("client/files", "core terms rating ledger shard sdk"),
+    ("client/intake", "core sdk"),
+    ("client/render", "core terms rating ledger sdk"),
+    ("client/cli", "core terms rating ledger shard sdk files intake render"),
+    ("node/runtime", "core shard raft sdk files"),
+    ("node/integrations", "core ledger sdk files runtime"),
+    ("node/cluster", "core terms rating ledger shard raft sdk files intake render runtime integrations"),
+    ("node/server", "core terms rating ledger shard raft sdk files intake render runtime integrations cluster"),
+    ("node", "core terms rating ledger shard raft sdk files cli runtime integrations cluster server"),
+    ("bench", "core terms rating ledger shard sdk files render runtime integrations cluster server"),
     ("tests/tidy", ""),
-    ("tests/bills", "shard"),
-    ("tests/model", "shard render bills"),
-    ("tests", "shard raft sdk files intake render cli server bills model"),
+    ("tests/bills", "core terms rating shard"),
+    ("tests/model", "core terms rating ledger shard render bills"),
+    (
+        "tests",
+        "core terms rating ledger shard raft sdk files intake render cli runtime integrations cluster server bills model",
+    ),
 ];
 
-/// The floors inside shard, from the ground up: a file may import from its own floor and from those below.
-const SHARD_FLOORS: &[&str] =
-    &["base", "placement", "account", "usage", "pricing", "contract", "billing", "books", "machine"];
-
-/// The same inside the server.
-const NODE_FLOORS: &[&str] = &[
-    "base", "bank", "outside", "contract", "store", "tables", "peers", "replica", "routing", "apply", "drive", "gate",
-    "http", "api", "start", "offline", "node", "local",
+/// The modules of a crate from the bottom up. A file may import from its own module and from those before it.
+const LAYERS: &[(&str, &[&str])] = &[
+    ("shard/core/src/", &["base", "placement", "parties", "account", "usage", "content", "pricing"]),
+    ("node/cluster/src/", &["store", "metadata", "peers", "replica", "routing", "apply", "background"]),
+    ("node/server/src/", &["schema", "access", "http", "api", "start", "offline", "node", "local"]),
 ];
 
 /// Single words that look like participles and are nouns or adjectives of the field.
@@ -192,12 +199,12 @@ fn the_shard_is_pure() {
         ("f64", "no float on a path to a bill; use scaled integers"),
         ("f32", "no float on a path to a bill; use scaled integers"),
         ("rand", "what must be drawn is drawn by the leader into the entry"),
-        ("thread", "the machine is one thread's; node/server/src/base/workers.rs spreads folds"),
+        ("thread", "the machine is one thread's; node/runtime/src/workers.rs spreads folds"),
     ];
     let mut found = Vec::new();
     // A measurement, and a limit of it, ask for the time; they are compiled for tests alone.
     let timed = ["measure_test.rs", "extremes_test.rs"];
-    let pure = |source: &&Source| source.under("shard/src") && !timed.iter().any(|name| source.path.ends_with(name));
+    let pure = |source: &&Source| source.under("shard/") && !timed.iter().any(|name| source.path.ends_with(name));
     for source in sources().iter().filter(pure) {
         for (at, line) in source.product() {
             for (word, remedy) in banned {
@@ -227,7 +234,7 @@ fn packages_depend_only_on_lower_layers() {
     let mut found = Vec::new();
     for (package, allowed) in PACKAGES {
         let banned: &[&str] = match *package {
-            "shard" => &["tokio", "tonic", "sled", "tracing", "rand"],
+            _ if package.starts_with("shard") => &["tokio", "tonic", "sled", "tracing", "rand"],
             _ if package.starts_with("client") => &["openraft", "raft-engine", "sled"],
             _ => &[],
         };
@@ -241,7 +248,7 @@ fn packages_depend_only_on_lower_layers() {
 
     // The pure tests stay quick only while they compile neither the server nor the command line.
     for package in ["shard", "tests/tidy", "tests/bills", "tests/model"] {
-        let slow = ["reckoner-raft", "reckoner-server", "reckoner-node", "reckoner-cli"];
+        let slow = ["reckoner-raft", "reckoner-cluster", "reckoner-server", "reckoner-node", "reckoner-cli"];
         let wrong = dependencies(package, "[dev-dependencies]").into_iter().filter(|name| slow.contains(&&**name));
         found.extend(wrong.map(|name| format!("{package}/Cargo.toml: {name}; move the test to tests/it")));
     }
@@ -323,16 +330,16 @@ pub fn imports() -> BTreeMap<String, BTreeSet<String>> {
         imports.insert(source.path.clone(), others.collect());
     }
     assert!(
-        imports["node/server/src/replica/actor.rs"].contains("node/server/src/peers/contents.rs"),
+        imports["node/cluster/src/replica/actor.rs"].contains("node/cluster/src/peers/contents.rs"),
         "imports are not read"
     );
     imports
 }
 
 #[test]
-fn floors_inside_shard_and_node_are_kept() {
+fn layers_inside_crates_are_kept() {
     let imports = imports();
-    for (folder, floors) in [("shard/src/", SHARD_FLOORS), ("node/server/src/", NODE_FLOORS)] {
+    for (folder, floors) in LAYERS {
         let floor = |file: &str| {
             let name = file.strip_prefix(folder)?.split(['/', '.']).next()?;
             floors.iter().position(|floor| *floor == name)
@@ -377,7 +384,7 @@ fn threads_stay_where_they_are_owned() {
                 .any(|call| line.contains(call))
             {
                 found.push(format!(
-                    "{}:{at}: hand the work to node/server/src/base/workers.rs or to the file that owns the disk",
+                    "{}:{at}: hand the work to node/runtime/src/workers.rs or to the file that owns the disk",
                     source.path
                 ));
             }
@@ -392,11 +399,9 @@ fn threads_stay_where_they_are_owned() {
 #[test]
 fn one_place_asks_for_the_time() {
     let mut found = Vec::new();
-    for source in sources()
-        .iter()
-        .filter(|source| ["node/src", "node/server/src", "raft/src"].iter().any(|folder| source.under(folder)))
-    {
-        if source.path == "node/server/src/base/clock.rs" {
+    let is_node = |source: &&Source| source.under("node/") && source.path.contains("/src/") || source.under("raft/src");
+    for source in sources().iter().filter(is_node) {
+        if source.path == "node/runtime/src/clock.rs" {
             continue;
         }
         for (at, line) in source.product() {
@@ -405,12 +410,13 @@ fn one_place_asks_for_the_time() {
             }
         }
     }
-    expect_none("wall-clock time is read in node/server/src/base/clock.rs alone", found);
+    expect_none("wall-clock time is read in node/runtime/src/clock.rs alone", found);
 }
 
 #[test]
 fn what_has_one_owner_stands_in_one_file() {
-    let owners = [("belongs to '", "shard/src/account/directory.rs"), ("(unsafe_code)", "tests/src/virtual_time.rs")];
+    let owners =
+        [("belongs to '", "shard/core/src/account/directory.rs"), ("(unsafe_code)", "tests/src/virtual_time.rs")];
     let mut found = Vec::new();
     for source in sources().iter().filter(|source| source.path.contains("/src/") && !source.path.ends_with("_test.rs"))
     {
@@ -447,19 +453,19 @@ fn only_the_table_knows_machine_versions() {
 
     let mut found = Vec::new();
     let is_test = |source: &Source| source.path.contains("tests/") || source.path.ends_with("_test.rs");
-    for source in sources().iter().filter(|source| !is_test(source) && source.path != "shard/src/base/rules.rs") {
+    for source in sources().iter().filter(|source| !is_test(source) && source.path != "shard/core/src/base/rules.rs") {
         let code = Vec::from_iter(source.product().map(|(_, line)| line)).join(" ");
         let is_number = |other: &str| other.starts_with(|letter: char| letter.is_ascii_digit());
         let is_allowed = |other: &&str| VERSION_COMPARISONS_IN.contains(&source.path.as_str()) && !is_number(other);
         let others = version_comparisons(&code).into_iter().filter(|other| !is_allowed(other));
         found.extend(others.map(|other| format!("{}: compares a machine version with {other}", source.path)));
     }
-    expect_none("ask `Rules::of` or `supports` in shard/src/base/rules.rs", found);
+    expect_none("ask `Rules::of` or `supports` in shard/core/src/base/rules.rs", found);
 }
 
 #[test]
 fn a_machine_meets_raft_in_two_files() {
-    let allowed = ["node/server/src/replica/actor.rs", "node/server/src/tables/group.rs"];
+    let allowed = ["node/cluster/src/replica/actor.rs", "node/cluster/src/metadata/group.rs"];
     let mut found = Vec::new();
     for source in sources().iter().filter(|source| source.under("node/") || source.under("client/")) {
         for (at, line) in source.product() {

@@ -7,12 +7,12 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use reckoner_core::base::time::Timestamp;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{CreateTokenRequest, Grant, NewToken, Token};
 use reckoner_sdk::trust::secret::Secret;
 pub use reckoner_sdk::wording::role_name;
-use reckoner_shard::base::time::Timestamp;
 use serde_json::{Value, json};
 
 use crate::output::{Out, count, shell_word};

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use reckoner_core::base::time::{SECOND, Timestamp};
 use reckoner_files::archive::parse_location;
 use reckoner_files::backup::repository::Location;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ArchiveCopy, ArchiveStatus, SetArchiveRequest, ShowArchiveRequest, StopArchiveRequest};
-use reckoner_shard::base::time::{SECOND, Timestamp};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 

@@ -2,11 +2,11 @@
 
 use std::io::Write as _;
 
+use reckoner_core::base::time::{MINUTE, Timestamp};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::ReadCustomerAuditRequest;
 use reckoner_sdk::trust::audit::{CustomerRecords, link};
-use reckoner_shard::base::time::{MINUTE, Timestamp};
 
 use crate::output::Out;
 use crate::{Exit, Globals};

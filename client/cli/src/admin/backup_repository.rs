@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use reckoner_core::base::time::{SECOND, Timestamp};
 use reckoner_files::backup::repository::{BackupKeys, Location, Repository};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ShowBackupsRequest, StartBackupRequest};
-use reckoner_shard::base::time::{SECOND, Timestamp};
 use serde::Serialize;
 use tempfile::TempDir;
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use reckoner_core::base::time::{SECOND, Timestamp};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
-use reckoner_shard::base::time::{SECOND, Timestamp};
 use serde::Serialize;
 use tokio::time::Instant;
 

@@ -107,7 +107,7 @@ pub async fn run(command: ShardsCommand, globals: &Globals, out: &Out) -> Result
         }
         ShardsCommand::Move(own) => {
             let of_root =
-                own.customer.as_deref().map(|customer| u32::from(reckoner_shard::placement::slot_of(customer).0));
+                own.customer.as_deref().map(|customer| u32::from(reckoner_core::placement::slot_of(customer).0));
             let (first, last) = own.slots.or(of_root.map(|slot| (slot, slot))).unwrap_or_default();
             (Change::Move(proto::MoveSlots { first, last, to: own.to }), own.mode)
         }

@@ -1,9 +1,9 @@
 //! `cluster clock`: shows or advances the clock of a test node.
 
 use clap::Args;
+use reckoner_core::base::time::{DAY, SECOND, Timestamp};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{AdvanceTestClockRequest, ShowTestClockRequest};
-use reckoner_shard::base::time::{DAY, SECOND, Timestamp};
 use serde_json::json;
 
 use crate::output::Out;

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::{CycleId, Timestamp};
 use reckoner_render::books::reports::Books;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{AccountStatementRequest, GetLocksRequest, LockMonthRequest, ReconciliationReport};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::{CycleId, Timestamp};
 use serde_json::json;
 
 use super::invoices::{self, InvoiceFiles};

@@ -1,7 +1,7 @@
 //! The `--accept` file: known findings, each with its amount and a reason.
 
+use reckoner_core::base::money::Money;
 use reckoner_files::old_bill::layout::ChargeKind;
-use reckoner_shard::base::money::Money;
 use serde::Deserialize;
 
 use super::causes::Cause;

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_core::base::money::{Money, RATE_SCALE, Rate, SCALE};
+use reckoner_core::base::wide::{Rounding, multiply_divide, power_of_ten};
 use reckoner_files::old_bill::layout::ChargeKind;
 use reckoner_files::old_bill::reader::NEGLIGIBLE;
-use reckoner_shard::base::money::{Money, RATE_SCALE, Rate, SCALE};
-use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
 use serde::{Deserialize, Serialize};
 
 use super::directory::Detail;

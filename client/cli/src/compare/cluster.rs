@@ -3,21 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::placement::{SLOTS, slot_of};
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_rating::body::bill::BillBody;
 use reckoner_render::invoice::fetch::InvoiceReader;
 use reckoner_render::invoice::issued::Invoice;
+use reckoner_render::wire::body_of;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{BillForm, CustomerBills, ShowBillsRequest};
 use reckoner_sdk::task::Offload;
-use reckoner_sdk::wire::bills::body_of;
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::hash::Hash;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::placement::{SLOTS, slot_of};
-use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::directory::{Directory, Membership};
 use super::ours::OurBills;

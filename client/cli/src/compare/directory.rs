@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::catalogue::{Catalogue, MeterIndex, SkuIndex};
+use reckoner_core::pricing::document::CatalogueDocument;
 use reckoner_files::old_bill::layout::{BillFormat, Field, Layout};
 use reckoner_files::old_bill::reader::BillRow;
+use reckoner_rating::body::bill::Item;
 use reckoner_sdk::error::Error;
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::Item;
-use reckoner_shard::pricing::catalogue::{Catalogue, MeterIndex, SkuIndex};
-use reckoner_shard::pricing::document::CatalogueDocument;
 
 /// How much the columns of their bill tell about a row. Our lines are grouped no finer.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::{Money, Rate, SCALE};
+use reckoner_core::base::wide::power_of_ten;
 use reckoner_files::old_bill::layout::ChargeKind;
+use reckoner_rating::body::bill::BillBody;
 use reckoner_render::export::charges::{Category, Charge, charges};
 use reckoner_render::invoice::issued::Invoice;
 use reckoner_render::invoice::summary::voided_bill;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::{AccountId, Currency};
-use reckoner_shard::base::money::{Money, Rate, SCALE};
-use reckoner_shard::base::wide::power_of_ten;
-use reckoner_shard::billing::body::bill::BillBody;
 
 use super::directory::Directory;
 

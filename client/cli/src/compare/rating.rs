@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::account::document::{AccountDocument, Close, Grace, HierarchyDocument};
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_files::documents::{Document, SourceDocument};
+use reckoner_rating::body::bill::BillBody;
 use reckoner_sdk::error::Error;
-use reckoner_shard::account::document::{AccountDocument, Close, Grace, HierarchyDocument};
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::simulate::{Simulation, simulate};
-use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::usage::record::UsageRecord;
+use reckoner_terms::document::ContractDocument;
 
 use super::directory::Directory;
 use super::ours::OurBills;

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::{Money, Quantity, Rate};
+use reckoner_core::base::wide::Rounding;
 use reckoner_files::old_bill::layout::ChargeKind;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::{Money, Quantity, Rate};
-use reckoner_shard::base::wide::Rounding;
 use serde::Serialize;
 
 use super::causes::{Cause, Pair, PairKey, PayerBills};

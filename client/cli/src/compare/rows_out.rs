@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use reckoner_core::base::money::Money;
 use reckoner_render::export::table::defused;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::money::Money;
 
 use super::causes::Cause;
 use super::report::{Comparison, GroupOutcome, LoneCharge};

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::base::wide::{Rounding, power_of_ten};
 use reckoner_files::old_bill::layout::{ChargeKind, Field};
 use reckoner_files::old_bill::reader::{BillFile, BillRow, NEGLIGIBLE, RowEvent};
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::base::wide::{Rounding, power_of_ten};
 
 use super::directory::Directory;
 use super::usage::SeriesUsage;
@@ -298,7 +298,7 @@ impl PassState<'_> {
         );
         self.bill.groups[group].is_converted |= found.as_ref().is_some_and(|own| {
             let convert = own.sku.map(|sku| own.catalogue.sku(sku).convert);
-            own.catalogue.meter(own.meter).aggregation == reckoner_shard::pricing::document::Aggregation::TimeWeighted
+            own.catalogue.meter(own.meter).aggregation == reckoner_core::pricing::document::Aggregation::TimeWeighted
                 || convert.is_some_and(|own| own.divide != Quantity::ONE || own.by_hours_of_cycle)
         });
 

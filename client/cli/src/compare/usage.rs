@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Quantity;
+use reckoner_core::base::time::{CycleId, DAY, HOUR, Timestamp};
+use reckoner_core::base::wide::{Rounding, multiply_divide};
+use reckoner_core::pricing::document::{Aggregation, Bucket};
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_files::old_bill::layout::Field;
 use reckoner_files::old_bill::reader::BillRow;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::base::time::{CycleId, DAY, HOUR, Timestamp};
-use reckoner_shard::base::wide::{Rounding, multiply_divide};
-use reckoner_shard::pricing::document::{Aggregation, Bucket};
-use reckoner_shard::usage::record::UsageRecord;
 
 use super::directory::UsageMatch;
 

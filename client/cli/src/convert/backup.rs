@@ -6,12 +6,12 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use prost::Message;
+use reckoner_core::base::hash::{Hash, hex};
+use reckoner_core::placement::SLOTS;
+use reckoner_core::pricing::document::CatalogueDocument;
 use reckoner_files::backup::layout::{BackupReader, CATALOGUES, FileRow, MANIFEST, ShardRow, damaged, failed};
 use reckoner_files::db8d293::is_manifest;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::hash::{Hash, hex};
-use reckoner_shard::placement::SLOTS;
-use reckoner_shard::pricing::document::CatalogueDocument;
 use serde::Deserialize;
 
 use super::image::{Header, Slot};

@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message as _;
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::hash::hex;
+use reckoner_core::base::money::{Money, SCALE};
+use reckoner_core::base::time::{CycleId, Timestamp, YEAR};
+use reckoner_core::base::wide::power_of_ten;
 use reckoner_files::originals::{self, OriginalBill, Originals};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::hash::hex;
-use reckoner_shard::base::money::{Money, SCALE};
-use reckoner_shard::base::time::{CycleId, Timestamp, YEAR};
-use reckoner_shard::base::wide::power_of_ten;
-use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
-use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::encoding::wire::{Bill, Posting};
 use reckoner_shard::machine::encoding::wire_state::{Archive, ArchivedSeries, CounterCell, Observation};
+use reckoner_terms::balance::{BalanceKey, BalanceKind};
+use reckoner_terms::document::ContractDocument;
 
 use super::backup::OldBackup;
 use super::image::{ARCHIVED, CARRIED, Cycles, LANES, Slot};

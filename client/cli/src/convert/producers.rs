@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::id::ProducerId;
+use reckoner_core::placement::slot_of;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{CountedNumbers, FileMark, LoadProducersRequest};
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::placement::slot_of;
 
 use super::image::{Producer, Slot};
 

@@ -1,20 +1,17 @@
 //! `accounts list`, `accounts show`; `accounts import` and `accounts move` have files of their own.
 
 use clap::{Args, Subcommand};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::Timestamp;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::Timestamp;
 use serde::Serialize;
 
-use super::accounts_add;
-use super::accounts_import;
-use super::accounts_move;
-use crate::Exit;
-use crate::Globals;
+use super::{accounts_add, accounts_import, accounts_move};
 use crate::migration::{export, replay};
 use crate::output::{Out, shell_word};
+use crate::{Exit, Globals};
 
 /// Rows of one answer.
 const PAGE: u32 = 5_000;

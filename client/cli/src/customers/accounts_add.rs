@@ -1,9 +1,9 @@
 //! `accounts add`: adds one account to a customer.
 
 use clap::Args;
+use reckoner_core::base::time::Timestamp;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{AddAccountReply, AddAccountRequest};
-use reckoner_shard::base::time::Timestamp;
 use serde_json::json;
 
 use crate::output::Out;

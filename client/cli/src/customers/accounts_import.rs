@@ -4,16 +4,16 @@ use std::io::BufRead as _;
 use std::path::PathBuf;
 
 use clap::Args;
+use reckoner_core::account::document::Grace;
+use reckoner_core::base::id::CatalogueName;
+use reckoner_core::base::refusal::Reason;
 use reckoner_files::customer_rows::{self, ImportOptions, Line};
+use reckoner_files::documents::standard::{self, IMPORT_ROWS_MAX};
 use reckoner_files::documents::{expand, load};
-use reckoner_files::standard::{self, IMPORT_ROWS_MAX};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{CreateCustomerRequest, ImportCustomersRequest};
 use reckoner_sdk::wire::profiles::IMPORT_BYTES_MAX;
-use reckoner_shard::account::document::Grace;
-use reckoner_shard::base::id::CatalogueName;
-use reckoner_shard::base::refusal::Reason;
 use serde::Serialize;
 
 use crate::advice::{error_without_options, without_options};

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
+use reckoner_core::account::transfer::AccountTransferDocument;
+use reckoner_core::base::id::{AccountId, GroupName};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::slot_of;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
-use reckoner_shard::account::transfer::AccountTransferDocument;
-use reckoner_shard::base::id::{AccountId, GroupName};
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::placement::slot_of;
 use serde::Serialize;
 
 use super::documents::wait;

@@ -1,10 +1,10 @@
 //! `customers allowance` and `customers totals`.
 
 use clap::{Args, Subcommand};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::Timestamp;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{AllowanceReply, AllowanceRequest, AllowanceRow, CycleTotalsRequest};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::Timestamp;
 use serde_json::{Map, Value};
 
 use crate::output::Out;

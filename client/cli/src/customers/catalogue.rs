@@ -1,18 +1,17 @@
 //! `catalogue list` and `catalogue show`; the other verbs have files of their own.
 
 use clap::{Args, Subcommand};
+use reckoner_core::base::hash::hex;
+use reckoner_core::base::id::CatalogueName;
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_files::source::omitted::catalogue::spell_out_catalogue;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
-use reckoner_sdk::source::omitted::catalogue::spell_out_catalogue;
-use reckoner_shard::base::hash::hex;
-use reckoner_shard::base::id::CatalogueName;
-use reckoner_shard::pricing::document::CatalogueDocument;
 use serde::Serialize;
 
 use super::{import, set_price, tax_import};
-use crate::Exit;
-use crate::Globals;
 use crate::output::{Out, shell_word};
+use crate::{Exit, Globals};
 
 /// `catalogue ...`
 #[derive(Subcommand, Clone, Debug)]

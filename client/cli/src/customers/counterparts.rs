@@ -3,16 +3,17 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::WaveState;
 use reckoner_files::documents::{Document, SourceDocument, check};
+use reckoner_files::source::completion;
+use reckoner_files::source::finding::Finding;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::source::finding::Finding;
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::WaveState;
 
 use crate::output::Out;
 
@@ -23,7 +24,7 @@ pub(crate) async fn complete(
     client: &Client,
     out: &Out,
 ) -> Result<(), Error> {
-    if client.complete_plans(documents, this_month()).await? {
+    if completion::complete_plans(client, documents, this_month()).await? {
         let mut findings = check(documents);
         findings.retain(|own| own.is_error() || told.is_empty());
         out.findings(&findings);
@@ -45,7 +46,8 @@ async fn tell_wave_changes(documents: &[SourceDocument], client: &Client, out: &
     let mut catalogues = Vec::from_iter(catalogues);
     catalogues.sort_by_key(|own| own.effective);
     for (name, own) in BTreeMap::from_iter(catalogues.into_iter().map(|own| (&own.name, own))) {
-        let Some(newest) = client.newest_catalogue(name).await?.filter(|newest| newest.effective <= own.effective)
+        let Some(newest) =
+            completion::newest_catalogue(client, name).await?.filter(|newest| newest.effective <= own.effective)
         else {
             continue;
         };
@@ -94,7 +96,7 @@ async fn warnings(documents: &[SourceDocument], client: &Client) -> Result<Vec<F
         };
         let name = &hierarchy.catalogue;
         if !catalogues.get(name).is_some_and(Option::is_some) {
-            let newest = client.newest_catalogue(name).await?;
+            let newest = completion::newest_catalogue(client, name).await?;
             catalogues.insert(name.clone(), newest.and_then(|document| Catalogue::read(&document).ok()));
         }
         let catalogue = catalogues.get(name).and_then(Option::as_ref);

@@ -2,18 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::time::CycleId;
 use reckoner_files::compare::{Change, changes};
-use reckoner_files::documents::{Document, Folder, SourceDocument, expand, read_folder};
+use reckoner_files::documents::{Document, Folder, SourceDocument, expand, partition, read_folder};
 use reckoner_files::effect::with_grants;
-use reckoner_files::partition;
+use reckoner_files::source::completion;
+use reckoner_files::source::finding::Finding;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
-use reckoner_sdk::source::finding::Finding;
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::contract::document::ContractDocument;
+use reckoner_terms::document::ContractDocument;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -150,7 +150,7 @@ async fn compare(
 ) -> Result<(Vec<Row>, Vec<SourceDocument>), Error> {
     let mut completed = documents.to_vec();
     complete(&mut completed, findings, client, out).await?;
-    client.complete_customers(&mut completed).await?;
+    completion::complete_customers(client, &mut completed).await?;
     let mut merged = preview::merged_catalogues(documents, client).await?;
     let (mut rows, mut missing) = (Vec::new(), Vec::new());
     for placed in &completed {

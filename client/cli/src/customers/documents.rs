@@ -4,22 +4,20 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use reckoner_core::base::refusal::Reason;
 use reckoner_files::documents::{
-    Document, Folder, JOB_DOCUMENTS_MAX, SourceDocument, expand, hints, read_folder, stray_contracts,
+    Document, Folder, JOB_DOCUMENTS_MAX, SourceDocument, expand, hints, partition, read_folder, stray_contracts,
 };
-use reckoner_files::partition;
+use reckoner_files::source::finding::{Finding, FindingRow};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
-use reckoner_sdk::source::finding::{Finding, FindingRow};
-use reckoner_shard::base::refusal::Reason;
 use serde::Serialize;
 use tokio::time::Instant;
 
 use super::counterparts;
-use crate::Exit;
-use crate::Globals;
 use crate::output::{Out, count, shell_word};
+use crate::{Exit, Globals};
 
 /// How long one question for a job's progress may wait at the server.
 const JOB_WAIT: Duration = Duration::from_secs(1);

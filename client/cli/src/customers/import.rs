@@ -4,16 +4,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::{Args, ValueEnum};
+use reckoner_core::base::id::{CatalogueName, Currency};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::document::CatalogueDocument;
 use reckoner_files::documents::{Document, expand, load, read_source};
 use reckoner_files::import::build::{ImportOptions, ImportedCatalogue, build};
 use reckoner_files::import::item::{Note, Origin, Pick, Treatment};
 use reckoner_files::import::{aws, azure, bill, litellm, oci};
 use reckoner_files::old_bill::layout::BillOptions;
+use reckoner_files::source::finding::Source;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::source::finding::Source;
-use reckoner_shard::base::id::{CatalogueName, Currency};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::pricing::document::CatalogueDocument;
 use serde::Serialize;
 
 use super::documents::{ApplyReport, submit};

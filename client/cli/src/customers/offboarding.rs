@@ -1,9 +1,9 @@
 //! `customers end`, `delete` and `erase`.
 
 use clap::Subcommand;
+use reckoner_core::base::id::AccountId;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
-use reckoner_shard::base::id::AccountId;
 use serde_json::json;
 
 use crate::invoicing::summary::{show_summaries, summary};

@@ -6,13 +6,13 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use reckoner_core::account::document::Close;
+use reckoner_files::documents::partition::{EndpointDocument, PartitionDocument};
 use reckoner_files::documents::{Folder, SourceDocument};
-use reckoner_files::partition::{EndpointDocument, PartitionDocument};
+use reckoner_files::source::finding::Finding;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{CreateTokenRequest, PutEndpointRequest};
-use reckoner_sdk::source::finding::Finding;
-use reckoner_shard::account::document::Close;
 use serde::Serialize;
 
 use super::accounts_import::{self, CustomerImportArguments, ImportReport};

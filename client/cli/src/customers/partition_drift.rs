@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use reckoner_files::compare::{Change, changes};
 use reckoner_files::customer_rows::{self, ImportOptions};
+use reckoner_files::documents::partition::{EndpointDocument, PartitionDocument};
 use reckoner_files::documents::{Document, SourceDocument};
-use reckoner_files::partition::{EndpointDocument, PartitionDocument};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{Endpoint, ListEndpointsRequest};

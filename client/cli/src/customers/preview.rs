@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::pricing::document::CatalogueDocument;
 use reckoner_files::documents::{Document, SourceDocument};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::CheckRequest;
-use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::documents::{MERGED_DOCUMENTS_MAX, rank_of, wire};
 

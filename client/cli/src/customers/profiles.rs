@@ -1,13 +1,13 @@
 //! `customers create`, `show`, `update` and `list`.
 
 use clap::{Args, Subcommand};
+use reckoner_core::account::document::Grace;
+use reckoner_core::base::id::AccountId;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
     CreateCustomerRequest, CustomerProfile, ProfileReply, ShowProfileRequest, UpdateProfileRequest,
 };
 use reckoner_sdk::wire::profiles::{metadata_in, metadata_out};
-use reckoner_shard::account::document::Grace;
-use reckoner_shard::base::id::AccountId;
 use serde_json::{Value, json};
 
 use super::accounts;

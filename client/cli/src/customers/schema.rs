@@ -1,7 +1,7 @@
 //! `schema`: the JSON Schema of a kind of document, for editors.
 
 use clap::{Args, ValueEnum};
-use reckoner_files::schema::{Kind, schema};
+use reckoner_files::documents::schema::{Kind, schema};
 use reckoner_sdk::error::Error;
 
 use crate::Exit;

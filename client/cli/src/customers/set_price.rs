@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
+use reckoner_core::base::id::CatalogueName;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{PriceTier, SetPriceRequest};
-use reckoner_shard::base::id::CatalogueName;
 
 use super::documents::{ApplyReport, wait};
 use crate::output::{Out, shell_word};

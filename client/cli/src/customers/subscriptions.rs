@@ -1,13 +1,13 @@
 //! `subscriptions`: customers take plans, switch, pause and cancel them, and are told beforehand what that costs.
 
 use clap::{Args, Subcommand};
+use reckoner_core::base::id::AccountId;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
     ListSubscriptionsReply, SubscriptionPhase, SubscriptionReply, SubscriptionRequest, SubscriptionSummary,
 };
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::contract::document::ContractDocument;
+use reckoner_terms::document::ContractDocument;
 use serde_json::{Value, json};
 
 use crate::output::Out;

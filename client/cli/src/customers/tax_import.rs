@@ -4,18 +4,19 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::{ArgGroup, Args};
+use reckoner_core::base::id::CatalogueName;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::postal::document::PostalRatesDocument;
+use reckoner_core::pricing::postal::revision::{ImportedStates, revise};
+use reckoner_core::pricing::shared_terms::{SharedKind, SharedTerms, postal_rates_at, tax_rates_at};
 use reckoner_files::customer_rows::ImportOptions;
 use reckoner_files::documents::{Folder, check, read_source};
+use reckoner_files::source::completion;
+use reckoner_files::source::finding::Source;
 use reckoner_files::tax_table::{RateUnit, TaxTable};
 use reckoner_sdk::error::Error;
-use reckoner_sdk::source::finding::Source;
-use reckoner_shard::base::id::CatalogueName;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::contract::document_tax::{TaxRateDocument, TaxTreatment};
-use reckoner_shard::contract::shared::document::TaxRatesDocument;
-use reckoner_shard::pricing::postal::document::PostalRatesDocument;
-use reckoner_shard::pricing::postal::revision::{ImportedStates, revise};
-use reckoner_shard::pricing::shared_terms::{SharedKind, SharedTerms, postal_rates_at, tax_rates_at};
+use reckoner_terms::document::tax::{TaxRateDocument, TaxTreatment};
+use reckoner_terms::shared::document::TaxRatesDocument;
 use serde_json::json;
 
 use super::documents::apply_documents;
@@ -60,7 +61,7 @@ pub(super) async fn run(arguments: ImportTaxArguments, globals: &Globals, out: &
 
     let name = &arguments.name;
     let missing = || Error::invalid(format!("catalogue '{name}' does not exist; use a name from 'catalogue list'"));
-    let catalogue = globals.connect().await?.newest_catalogue(name).await?.ok_or_else(missing)?;
+    let catalogue = completion::newest_catalogue(&globals.connect().await?, name).await?.ok_or_else(missing)?;
     let document = version_of(&arguments, &catalogue.shared, &table.states).map_err(Error::invalid)?;
     warn_of_later_version(&catalogue.shared, arguments.effective, out);
 

@@ -2,8 +2,8 @@
 
 use clap::Args;
 use reckoner_files::documents::{expand, read_folder};
+use reckoner_files::source::finding::Finding;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::source::finding::Finding;
 
 use super::documents::{self, Files};
 use super::partition_drift::drop_superseded;

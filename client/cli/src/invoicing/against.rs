@@ -6,25 +6,26 @@ use std::iter::successors;
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::CatalogueDocument;
 use reckoner_files::bundle::{Bundle, BundledBill, Documents};
 use reckoner_files::documents::{Document, SourceDocument, expand, read_files};
 use reckoner_files::draft_dates::{moved_catalogue, moved_contract};
 use reckoner_files::effect::{add, by_maker, with_grants};
 use reckoner_files::replay::Replay;
+use reckoner_files::source::completion;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::invoicing::kind::Kind;
+use reckoner_render::wire::body_of;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
-use reckoner_sdk::wire::bills::body_of;
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::id::{AccountId, Currency};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::billing::invoicing::kind::Kind;
-use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_terms::document::ContractDocument;
 use serde::Serialize;
 
 use super::bills::BillRow;
@@ -103,8 +104,8 @@ pub async fn run(
     }
 
     let client = globals.connect().await?;
-    client.complete_plans(&mut placed, cycles.first).await?;
-    client.complete_customers(&mut placed).await?;
+    completion::complete_plans(&client, &mut placed, cycles.first).await?;
+    completion::complete_customers(&client, &mut placed).await?;
     let first = fetch(&client, customer, None, cycles.first, false).await?.rated()?;
     let drafts = Drafts::choose(&placed, customer)?.moved_to(&first, &client, out).await?;
     let (currency, mut warnings) = (first.catalogue.currency, drafts.contract_problems(&first));
@@ -276,7 +277,7 @@ impl Drafts {
         };
         if let Some(catalogue) = &mut self.catalogue {
             tell("catalogue", catalogue.effective);
-            let stored = client.newest_catalogue(&catalogue.name).await?;
+            let stored = completion::newest_catalogue(client, &catalogue.name).await?;
             let stored = stored.as_ref().unwrap_or(&first.catalogue);
             *catalogue = moved_catalogue(catalogue, stored, cycle);
             let new = catalogue.shared.iter().filter(|terms| !stored.shared.contains(terms));

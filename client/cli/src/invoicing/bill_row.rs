@@ -1,9 +1,9 @@
 //! The JSON form of a bill on the command line.
 
-use reckoner_shard::base::hash::hex;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::billing::body::codec;
-use reckoner_shard::billing::body::view::BillView;
+use reckoner_core::base::hash::hex;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::body::codec;
+use reckoner_rating::body::view::BillView;
 use serde::Serialize;
 
 use super::bill_table::Envelope;

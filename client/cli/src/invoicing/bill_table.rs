@@ -2,16 +2,16 @@
 //! decimals of their currency; each table sums to what is to be paid.
 
 use clap::ValueEnum;
+use reckoner_core::base::hash::hex;
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::Timestamp;
+use reckoner_rating::body::bill::{BillBody, bill_number};
+use reckoner_rating::body::shortfall_line::ShortfallLine;
+use reckoner_rating::body::view::{BalanceView, BillView, LineView, MadeBy, SumsView};
+use reckoner_render::wire::SHADOW;
 use reckoner_sdk::proto;
-use reckoner_sdk::wire::bills::SHADOW;
-use reckoner_shard::base::hash::hex;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::billing::body::bill::{BillBody, bill_number};
-use reckoner_shard::billing::body::shortfall_line::ShortfallLine;
-use reckoner_shard::billing::body::view::{BalanceView, BillView, LineView, MadeBy, SumsView};
-use reckoner_shard::contract::balance::BalanceKind;
+use reckoner_terms::balance::BalanceKind;
 use serde::Serialize;
 
 use crate::output::{Out, kind_label};

@@ -1,26 +1,23 @@
 //! `bills estimate`, `show`, `list` and `explain`; what makes bills, and what proves them, have files of their own.
 
 use clap::{Args, Subcommand};
+use reckoner_core::base::id::{AccountId, GroupName};
+use reckoner_core::base::time::CycleId;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::body::explain::{Explanation, explain};
+use reckoner_render::wire::body_of;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
-use reckoner_sdk::wire::bills::body_of;
-use reckoner_shard::base::id::{AccountId, GroupName};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::billing::body::explain::{Explanation, explain};
 use serde::Serialize;
 
 pub use super::bill_row::BillRow;
 use super::bill_table::{By, Envelope, headline, show_bill};
-use super::close;
-use super::invoice;
 use super::payer::check_payer;
 use super::summary::{SummaryRow, show_summaries, summary};
-use super::{on_demand, unpriced, verify};
-use crate::Exit;
-use crate::Globals;
+use super::{close, invoice, on_demand, unpriced, verify};
 use crate::output::{Out, count, shell_word};
+use crate::{Exit, Globals};
 
 /// `bills ...`
 #[derive(Subcommand, Clone, Debug)]
@@ -421,12 +418,12 @@ mod tests {
     fn a_bill_has_the_same_fields_on_the_wire() {
         let body = body();
         // 150.5 calls at 0.01 are 1.505, which rounds half up to 1.51 with a line of 0.005.
-        let detail = reckoner_sdk::wire::bills::detail(&body);
+        let detail = reckoner_render::wire::detail(&body);
         assert_eq!((detail.total.as_str(), detail.payable.as_str()), ("1.505", "1.51"));
         let amounts: Vec<&str> = detail.lines.iter().map(|line| line.amount.as_str()).collect();
         assert_eq!(amounts, ["1.505", "0.005"]);
         assert_eq!((detail.lines[0].quantity.as_deref(), detail.lines[0].unit.as_str()), (Some("150.5"), "calls"));
-        let canonical = reckoner_sdk::wire::bills::bill(&body, proto::BillForm::Canonical);
+        let canonical = reckoner_render::wire::bill(&body, proto::BillForm::Canonical);
         assert_eq!(body_of(&canonical).unwrap(), body);
         let forged = proto::Bill { body_hash: vec![0; 32].into(), ..canonical };
         assert!(body_of(&forged).is_err());

@@ -5,13 +5,13 @@ use std::time::Duration;
 use clap::builder::ArgPredicate;
 use clap::parser::ValueSource;
 use clap::{ArgGroup, ArgMatches, Args, FromArgMatches, Subcommand};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_rating::invoicing::kind::ALL_THAT_IS_OPEN;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::invoicing::kind::ALL_THAT_IS_OPEN;
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
 

@@ -1,14 +1,14 @@
 //! `commitments`: the burn-down of annual spend commitments, for one customer or for all.
 
 use clap::Subcommand;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
 use reckoner_render::export::table::defused;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
     CommitmentBurnDown, CommitmentFailure, ListAllCommitmentsReply, ListAllCommitmentsRequest, ListCommitmentsRequest,
 };
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Money;
 use serde_json::json;
 
 use crate::output::Out;

@@ -1,14 +1,14 @@
 //! `cycles summary` and `cycles close --all --dry-run`: a billing cycle over all customers.
 
 use clap::Args;
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::base::wide::{Rounding, multiply_divide, power_of_ten};
+use reckoner_core::placement::SLOTS;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{CurrencySummary, CycleSummary, OverviewRow, SummaryRequest};
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
-use reckoner_shard::placement::SLOTS;
 use serde_json::{Value, json};
 
 use crate::Exit;

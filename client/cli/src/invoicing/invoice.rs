@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use reckoner_core::base::id::AccountId;
 use reckoner_render::invoice::fetch::InvoiceReader;
 use reckoner_render::invoice::html;
 use reckoner_render::invoice::issued::Invoice;
@@ -12,7 +13,6 @@ use reckoner_render::invoice::print::{Format, print};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::task::Offload;
-use reckoner_shard::base::id::AccountId;
 use serde_json::json;
 
 use crate::Exit;

@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use reckoner_core::base::id::AccountId;
 use reckoner_files::documents::{Document, read_files};
+use reckoner_render::wire::body_of;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{self, BillForm};
-use reckoner_sdk::wire::bills::body_of;
-use reckoner_shard::base::id::AccountId;
 use serde_json::json;
 
 use super::bill_row::BillRow;

@@ -1,11 +1,11 @@
 //! Whether an account pays in a hierarchy: that one who does not has no bill is no news, and most often a slip of the
 //! pen.
 
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::Reason;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::AccountMembership;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::Reason;
 
 /// An error where the account is no payer of the root; says who is in its place.
 pub async fn check_payer(client: &Client, customer: &AccountId, payer: &AccountId) -> Result<(), Error> {

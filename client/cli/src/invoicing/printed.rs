@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use reckoner_files::bundle::unhex;
-use reckoner_files::unrated::find_unrated;
+use reckoner_files::documents::unrated::find_unrated;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::body::codec;
 use reckoner_sdk::error::Error;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::billing::body::codec;
 use serde::Deserialize;
 
 /// What `read_billed` needs of a printed bill.

@@ -5,31 +5,30 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_files::documents::{Document, SourceDocument, expand, read_files, stray_contracts};
 use reckoner_files::input::{OpenInput, STANDARD_INPUT};
 use reckoner_files::rows::options::ReadOptions;
 use reckoner_files::usage::Format;
+use reckoner_rating::body::bill::BillBody;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::calendar::Calendar;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::contract::balance::BalanceKind;
-use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::simulate::{SimulateError, Simulation, simulate};
-use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::usage::record::UsageRecord;
+use reckoner_terms::balance::BalanceKind;
+use reckoner_terms::document::ContractDocument;
 use serde::Serialize;
 
 use super::against::{self, CycleRange};
 use super::bill_table::{By, Envelope, show_bill};
 use super::bills::BillRow;
 use super::printed::read_billed;
-use crate::Exit;
-use crate::Globals;
 use crate::metering::problems::{Problem, Problems};
 use crate::metering::usage_file::UsageFile;
 use crate::output::Out;
+use crate::{Exit, Globals};
 
 /// Arguments of `simulate`.
 #[derive(Args, Clone, Debug)]
@@ -220,7 +219,7 @@ fn warn_of_history(bodies: &[BillBody], out: &Out) {
 
 struct ChosenDocuments<'d> {
     catalogue: &'d CatalogueDocument,
-    hierarchy: &'d reckoner_shard::account::document::HierarchyDocument,
+    hierarchy: &'d reckoner_core::account::document::HierarchyDocument,
     contract: Option<&'d ContractDocument>,
 }
 

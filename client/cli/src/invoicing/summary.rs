@@ -1,8 +1,8 @@
 //! Bills in a row each.
 
+use reckoner_core::base::hash::hex;
+use reckoner_core::base::time::Timestamp;
 use reckoner_sdk::proto;
-use reckoner_shard::base::hash::hex;
-use reckoner_shard::base::time::Timestamp;
 use serde::Serialize;
 
 use crate::output::{Out, kind_label};

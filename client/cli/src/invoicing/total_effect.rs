@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use reckoner_core::base::time::CycleId;
 use reckoner_files::documents::{Document, expand, read_files};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{CurrencyEffect, EffectRow, EffectSummary, TotalEffectRequest};
-use reckoner_shard::base::time::CycleId;
 use serde_json::{Value, json};
 
 use crate::output::{Out, count};

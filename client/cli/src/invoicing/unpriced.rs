@@ -2,11 +2,11 @@
 
 use clap::Args;
 use futures::{StreamExt as _, stream};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::CycleId;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{BillSummary, DismissUnpricedRequest, UnpricedCycle};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::CycleId;
 use serde_json::{Value, json};
 
 use super::summary::{SummaryRow, show_summaries, summary};

@@ -4,15 +4,15 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::CycleId;
 use reckoner_files::bundle::{Bundle, BundledBill, Verdict};
 use reckoner_files::effect::bundle_of;
 use reckoner_files::originals::Originals;
+use reckoner_render::wire::body_of;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_sdk::proto::{self};
-use reckoner_sdk::wire::bills::body_of;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::CycleId;
+use reckoner_sdk::proto;
 use serde::Serialize;
 
 use crate::Exit;

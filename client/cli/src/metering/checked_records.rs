@@ -1,17 +1,17 @@
 //! Reads the records of a usage file as a cluster would count them, without sending any.
 
+use reckoner_core::base::id::{AccountId, MeterId};
+use reckoner_core::base::money::Quantity;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::document::{Aggregation, LevelRecords};
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_files::rows::mapper::RowTexts;
 use reckoner_files::usage::{Row, UsageReader};
 use reckoner_intake::calendars::Calendars;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::text_value::MaybeText;
-use reckoner_shard::base::id::{AccountId, MeterId};
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::pricing::document::{Aggregation, LevelRecords};
-use reckoner_shard::usage::record::UsageRecord;
 use tokio::time::Instant;
 
 use super::problems::{Problems, UNREADABLE};

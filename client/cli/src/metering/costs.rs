@@ -1,10 +1,10 @@
 //! `usage costs`: a billing cycle's usage charges by day and by dimension.
 
 use clap::Args;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::CycleId;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{Attribute, CostRow, QueryCostsRequest};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::CycleId;
 use serde_json::{Value, json};
 
 use crate::output::Out;

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::base::id::MeterId;
+use reckoner_core::base::money::Quantity;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::placement::slot_of;
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_intake::unpriced::{UNPRICED_LISTED, UnpricedKind};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{CheckUsageRequest, RecordToCheck, RejectedRecord};
 use reckoner_sdk::wire::usage::row;
-use reckoner_shard::base::id::MeterId;
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::placement::slot_of;
-use reckoner_shard::usage::record::UsageRecord;
 use serde::Serialize;
 
 use super::checked_records::{Assignment, CheckedRecords, WINDOW};

@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, Read as _};
 
+use reckoner_core::base::id::ProducerId;
+use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_files::columns::{ATTRIBUTE, ColumnName, PROPERTIES};
 use reckoner_files::input::Input;
 use reckoner_files::rows::options::ReadOptions;
@@ -12,8 +14,6 @@ use reckoner_files::usage::{FILE_PRODUCER_PREFIX, UsageReader};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::FileMark;
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::base::refusal::{Reason, Refusal};
 
 type Digest = [u8; 32];
 

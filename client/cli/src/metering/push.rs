@@ -5,6 +5,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use hashbrown::HashSet;
+use reckoner_core::base::id::ProducerId;
+use reckoner_core::usage::ids::producer_hash;
 use reckoner_files::input::{FolderFile, Input, OpenInput};
 use reckoner_files::rows::options::ReadOptions;
 pub use reckoner_files::usage::PRODUCER;
@@ -13,8 +15,6 @@ use reckoner_intake::calendars::Calendars;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::usage::ids::producer_hash;
 
 use super::checked_records::CheckedRecords;
 use super::file_marks::{FileLines, OpenProducer, content_producer, mapping_key};

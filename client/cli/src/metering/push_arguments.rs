@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use reckoner_core::base::id::ProducerId;
+use reckoner_core::base::time::Timestamp;
 use reckoner_files::columns::ColumnName;
 use reckoner_files::mapping::FieldMapping;
 use reckoner_files::rows::options::{QuantityColumn, ReadOptions};
 use reckoner_files::table::options::TableOptions;
 use reckoner_files::usage::Format;
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::base::time::Timestamp;
 
 /// Arguments of `usage push`.
 #[derive(Args, Clone, Debug)]

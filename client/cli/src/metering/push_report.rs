@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use reckoner_core::base::id::ProducerId;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::usage::series::Dimensions;
 use reckoner_intake::unpriced::{UNPRICED_LISTED, UnpricedKind};
 use reckoner_sdk::batch::gather::Totals;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::usage::series::Dimensions;
 use serde::Serialize;
 
 use super::problems::{PROBLEMS_LISTED, Problem, Problems};

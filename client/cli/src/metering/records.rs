@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::{CycleId, Timestamp};
 use reckoner_render::export::table::defused;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ArchivedRecord, ListRecordsReply, ListRecordsRequest, RecordGroup, RecordTotal};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::{CycleId, Timestamp};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};

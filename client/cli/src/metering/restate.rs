@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use reckoner_core::base::time::{SECOND, Timestamp};
+use reckoner_core::usage::verdict::Verdict;
 use reckoner_intake::moved_totals;
 use reckoner_intake::totals::TotalList;
 use reckoner_sdk::batch::gather::BatchSettings;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::time::{SECOND, Timestamp};
-use reckoner_shard::machine::command::Verdict;
 
 use super::checked_records::{CheckedRecords, WINDOW};
 use super::file_marks::OpenProducer;

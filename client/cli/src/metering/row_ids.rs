@@ -6,14 +6,14 @@
 use std::fmt;
 
 use hashbrown::HashMap;
+use reckoner_core::base::id::{AccountId, ProducerId};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::slot_of;
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{FileMark, RecordKey};
-use reckoner_shard::base::id::{AccountId, ProducerId};
-use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::machine::metering::producers::IDLE_DAYS_MAX;
-use reckoner_shard::placement::slot_of;
-use reckoner_shard::usage::record::UsageRecord;
 
 use super::checked_records::{CheckedRecords, WINDOW};
 use super::file_marks::{content_producer, mismatch};

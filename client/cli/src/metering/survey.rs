@@ -1,13 +1,13 @@
 //! Reads a usage file once before anything is sent. It finds out whether the records have ids and, if they have
 //! none, whether all lines are valid. Its memory does not grow with the file.
 
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_files::usage::UsageReader;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::record_text::RecordTexts;
 use reckoner_sdk::text_value::MaybeText;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::usage::record::UsageRecord;
 use tokio::time::Instant;
 
 use super::problems::{PROBLEMS_LISTED, Problems, UNREADABLE};

@@ -1,10 +1,10 @@
 //! The `usage` commands, and the output of `usage get`. Files are sent by `push`, and Kafka topics by `consume`.
 
 use clap::{Args, Subcommand};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::{CycleId, Timestamp};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::{CycleId, Timestamp};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -14,9 +14,8 @@ use super::push;
 use super::push_arguments::PushArguments;
 use super::records::{self, RecordsArguments};
 use super::repair::{self, BackfillArguments, RetractArguments};
-use crate::Exit;
-use crate::Globals;
 use crate::output::{Out, shell_word};
+use crate::{Exit, Globals};
 
 /// Counters of one answer.
 const PAGE: u32 = 5_000;

@@ -2,6 +2,12 @@
 
 use std::cell::LazyCell;
 
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_files::input::Input;
 use reckoner_files::rows::mapper::RowTexts;
 use reckoner_files::rows::options::ReadOptions;
@@ -10,12 +16,6 @@ use reckoner_sdk::error::Error;
 use reckoner_sdk::ignored_columns::forgotten_attribute;
 use reckoner_sdk::record_text::RecordView;
 use reckoner_sdk::text_value::is_unique;
-use reckoner_shard::base::calendar::Calendar;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::Refusal;
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::usage::record::UsageRecord;
 
 use super::problems::{Problems, UNREADABLE};
 use crate::advice::{error_without_options, without_options};

@@ -4,16 +4,16 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_files::documents::{expand, read_files, read_list};
 use reckoner_files::input::{Input, OpenInput};
 use reckoner_files::old_bill::layout::{BillFormat, BillOptions};
 use reckoner_files::old_bill::reader::BillFile;
 use reckoner_files::rows::options::ReadOptions;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::calendar::Calendar;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::usage::record::UsageRecord;
 
 use super::compare_report::Report;
 use crate::compare::accepted::{AcceptEntry, accept};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::time::CycleId;
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::time::CycleId;
 use serde::Serialize;
 
 use crate::compare::causes::Cause;

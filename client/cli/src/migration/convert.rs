@@ -9,13 +9,13 @@ use std::time::Duration;
 use clap::Args;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::pricing::document::CatalogueDocument;
 use reckoner_files::backup::layout::{MANIFEST, failed};
 use reckoner_files::documents::Document;
 use reckoner_files::originals::Originals;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::pricing::document::CatalogueDocument;
 use serde::Serialize;
 
 use crate::convert::backup::{OldBackup, OldShard};

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
+use reckoner_core::base::id::{AccountId, CatalogueName};
+use reckoner_render::wire::SHADOW;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{CustomerProfile, ShowProfileRequest};
-use reckoner_sdk::wire::bills::SHADOW;
 use reckoner_sdk::wire::profiles::metadata_in;
-use reckoner_shard::base::id::{AccountId, CatalogueName};
 use serde_json::json;
 use serde_json::value::RawValue;
 

@@ -5,18 +5,18 @@ use std::path::PathBuf;
 
 use clap::Args;
 use prost::Message as _;
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::id::WaveName;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::CycleId;
 use reckoner_files::bundle::{Bundle, BundledBill, Documents, unhex};
+use reckoner_render::wire::SHADOW;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::UpdateProfileRequest;
-use reckoner_sdk::wire::bills::SHADOW;
 use reckoner_sdk::wire::profiles::metadata_out;
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::id::WaveName;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 use reckoner_shard::machine::encoding::wire_state::Archive;
+use reckoner_terms::balance::{BalanceKey, BalanceKind};
 use serde_json::json;
 
 use crate::output::{Out, count};

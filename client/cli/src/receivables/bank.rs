@@ -4,13 +4,13 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use reckoner_core::base::id::AccountId;
 use reckoner_files::input::Input;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
     BankEntry, BankFile, ImportStatementReply, ImportStatementRequest, PlaceEntryRequest, PutBankFileRequest,
 };
-use reckoner_shard::base::id::AccountId;
 use serde_json::json;
 use tempfile::NamedTempFile;
 

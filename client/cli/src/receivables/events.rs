@@ -1,11 +1,11 @@
 //! `events`: the feed of what happened. Who is told of it is in `endpoints`.
 
 use clap::Subcommand;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::{SECOND, Timestamp};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{Event, ListEventsRequest};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::{SECOND, Timestamp};
 use serde_json::{Value, json};
 
 use crate::output::Out;

@@ -2,10 +2,10 @@
 
 use clap::{Args, Subcommand};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_core::base::time::{SECOND, Timestamp};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{CollectionSettingsRequest, FailedMail, MailRequest};
-use reckoner_shard::base::time::{SECOND, Timestamp};
 use serde_json::json;
 
 use crate::output::{Out, count};

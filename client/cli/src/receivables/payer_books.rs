@@ -4,19 +4,18 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::parties::payment_terms::CLEAR;
 use reckoner_files::customer_rows::ImportOptions;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
     Balance, Hold, Instrument, Item, ItemsRequest, ListPayersRequest, Payer, PayerPartRequest, PayerReply, Payment,
     PutHoldRequest, SetPayerRequest,
 };
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::payment_terms::CLEAR;
 
 use super::payers_import;
-use crate::Exit;
-use crate::Globals;
 use crate::output::{Out, kind_label};
+use crate::{Exit, Globals};
 
 /// The latest payments that are shown although they have ended.
 const RECENT_PAYMENTS: usize = 5;

@@ -5,13 +5,13 @@ use std::path::Path;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::{SECOND, Timestamp};
 use reckoner_files::customer_rows::{Cells, ImportOptions, table_lines};
+use reckoner_ledger::day::Day;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{PayerPartRequest, PutHoldRequest, PutInstrumentRequest, PutOpeningRequest};
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::base::time::{SECOND, Timestamp};
-use reckoner_shard::books::day::Day;
 use serde::Serialize;
 
 use super::add_instrument;

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::io::Write as _;
 
 use clap::{Args, Subcommand};
+use reckoner_core::base::time::CycleId;
 use reckoner_render::export::table::defused;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
     AgeingReport, AgeingRequest, CurrencyRevenue, ListOpenInvoicesRequest, OpenInvoice, RevenueReport, RevenueRequest,
 };
-use reckoner_shard::base::time::CycleId;
 
 use crate::output::{Out, count};
 use crate::{Exit, Globals};

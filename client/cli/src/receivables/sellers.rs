@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::Money;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ListSalesRequest, Sale};
-use reckoner_shard::base::id::{AccountId, Currency};
-use reckoner_shard::base::money::Money;
 use serde_json::json;
 
 use crate::output::Out;

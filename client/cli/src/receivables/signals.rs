@@ -1,14 +1,13 @@
 //! `signals`: what is watched in a customer's live usage, and what was seen. No usage is ever refused for it.
 
 use clap::{ArgGroup, Args, Subcommand};
+use reckoner_core::base::id::AccountId;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ListEventsRequest, ListWatchesRequest, PutWatchRequest, UsageWatch, WatchRequest};
-use reckoner_shard::base::id::AccountId;
 
 use super::events;
-use crate::Exit;
-use crate::Globals;
 use crate::output::Out;
+use crate::{Exit, Globals};
 
 /// The verbs of `signals`.
 #[derive(Subcommand, Clone, Debug)]

@@ -9,14 +9,14 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::CycleId;
 use reckoner_files::bundle::Bundle;
 use reckoner_sdk::error::Error;
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::contract::balance::BalanceKey;
-use reckoner_shard::contract::document::ContractDocument;
+use reckoner_terms::balance::BalanceKey;
+use reckoner_terms::document::ContractDocument;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 

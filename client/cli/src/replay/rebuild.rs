@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use prost::Message as _;
+use reckoner_core::account::document::{AccountDocument, Close, HierarchyDocument, Interim};
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::CycleId;
 use reckoner_files::documents::Document;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{BillCount, ContinueBillIdsRequest, LoadCountersRequest};
-use reckoner_shard::account::document::{AccountDocument, Close, HierarchyDocument, Interim};
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::encoding::wire_state::{Archive, ArchivedSeries};
 use reckoner_shard::machine::invoicing::archive::ARCHIVE_FORMAT;
+use reckoner_terms::document::ContractDocument;
 
 use super::state::CustomerState;
 

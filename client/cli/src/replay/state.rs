@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::id::{AccountId, CatalogueName};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::document::{CatalogueDocument, WaveState};
+use reckoner_rating::body::bill::BillBody;
+use reckoner_render::wire::{SHADOW, body_of};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{BillForm, ListAccountsRequest, ShowBillsRequest};
-use reckoner_sdk::wire::bills::{SHADOW, body_of};
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::id::{AccountId, CatalogueName};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::contract::balance::BalanceKey;
-use reckoner_shard::pricing::document::{CatalogueDocument, WaveState};
+use reckoner_terms::balance::BalanceKey;
 use serde::Serialize;
 
 /// Amounts by the name of what they measure.

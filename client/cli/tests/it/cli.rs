@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use clap::Parser;
 use reckoner_cli::{Command, Exit, Globals, parse_from, run};
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_files::documents::{Document, read_files};
 use reckoner_files::usage::UsageReader;
 use reckoner_sdk::trust::credentials::Credentials;
 use reckoner_shard::machine::simulate::{Simulation, simulate};
-use reckoner_shard::usage::record::UsageRecord;
 
 use crate::fake::{Fake, Faults};
 

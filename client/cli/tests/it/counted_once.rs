@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use proptest::prelude::*;
+use reckoner_core::base::id::{AccountId, ProducerId};
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::usage::record::UsageRecord;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_core::usage::verdict::Verdict;
 use reckoner_sdk::batch::batcher::Batcher;
 use reckoner_sdk::batch::gather::{BatchSettings, NotTaken, Totals};
 use reckoner_sdk::batch::records::{AnsweredRecords, Series};
 use reckoner_sdk::client::{Client, ClientConfig};
-use reckoner_shard::base::id::{AccountId, ProducerId};
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::machine::command::Verdict;
-use reckoner_shard::usage::record::UsageRecord;
-use reckoner_shard::usage::series::SeriesKey;
 
 use crate::fake::{Fake, Faults};
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use reckoner_files::documents::{Document, check, read_source};
-use reckoner_sdk::source::finding::Source;
+use reckoner_files::source::finding::Source;
 
 fn read(text: String) -> Vec<Document> {
     let (placed, findings) = read_source(&Arc::new(Source { name: "d.yaml".to_owned(), text }));

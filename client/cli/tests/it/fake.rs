@@ -9,6 +9,15 @@ use futures::StreamExt;
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, ProducerId, Slot};
+use reckoner_core::base::refusal::{Reason, Refusal as DomainRefusal};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::placement::{SLOTS, ShardMap, SlotRange as Slots, slot_of};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_core::usage::segment::Batch;
+use reckoner_core::usage::verdict::{BatchVerdict, SegmentVerdict};
 use reckoner_sdk::error::{META_LEADER_ADDRESS, META_LEADER_NODE, META_MAP_EPOCH, META_SHARD, NO_CLUSTER};
 use reckoner_sdk::grpc::service::MessageLimits;
 use reckoner_sdk::proto::push_reply::Result as Pushed;
@@ -17,19 +26,9 @@ use reckoner_sdk::proto::rpc::documents::{self, Documents};
 use reckoner_sdk::proto::rpc::migration::{self, Migration};
 use reckoner_sdk::proto::rpc::usage::{self, Usage};
 use reckoner_sdk::proto::*;
-use reckoner_shard::base::hash::Hash;
-use reckoner_shard::base::id::{AccountId, ProducerId, Slot};
-use reckoner_shard::base::refusal::{Reason, Refusal as DomainRefusal};
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::machine::command::{
-    BatchVerdict, Command, CommandOutcome, Done, FileProgress, Outcome, SegmentVerdict,
-};
+use reckoner_shard::machine::command::{Command, CommandOutcome, Done, FileProgress, Outcome};
 use reckoner_shard::machine::encoding::codec;
 use reckoner_shard::machine::state::{Blobs, State};
-use reckoner_shard::placement::{SLOTS, ShardMap, SlotRange as Slots, slot_of};
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::usage::segment::Batch;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::codegen::BoxStream;
 use tonic::service::Routes;
@@ -221,7 +220,7 @@ impl World {
         let document = format!(
             r#"{{"kind":"Hierarchy","customer":"{root}","catalogue":"demo","cycles":{{"first":"2024-09","close":"manual"}}}}"#
         );
-        let document: reckoner_shard::account::document::HierarchyDocument = serde_json::from_str(&document).unwrap();
+        let document: reckoner_core::account::document::HierarchyDocument = serde_json::from_str(&document).unwrap();
         let shard = self.shard_of(slot_of(root));
         let put = Command::PutHierarchy { document: document.canonical(), job: format!("job-{root}") };
         self.command(shard, put).unwrap();

@@ -4,19 +4,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::id::CatalogueName;
+use reckoner_core::base::wide::Rounding;
+use reckoner_core::pricing::document::{CatalogueDocument, SkuDocument};
+use reckoner_core::usage::record::UsageRecord;
 use reckoner_files::documents::{Document, check, read_source};
 use reckoner_files::import::build::{ImportOptions, ImportedCatalogue, build};
 use reckoner_files::import::item::{Pick, Treatment};
 use reckoner_files::import::{aws, oci};
-use reckoner_sdk::source::finding::Source;
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::id::CatalogueName;
-use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::billing::body::view::{BillView, LineView, MadeBy};
+use reckoner_files::source::finding::Source;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::body::view::{BillView, LineView, MadeBy};
 use reckoner_shard::machine::simulate::{Simulation, simulate};
-use reckoner_shard::pricing::document::{CatalogueDocument, SkuDocument};
-use reckoner_shard::usage::record::UsageRecord;
 use rust_decimal::Decimal;
 use serde_json::{Value, json};
 

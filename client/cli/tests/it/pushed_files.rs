@@ -1,9 +1,10 @@
 //! Files of usage against the pretended cluster: what counts, however often, in how many files and in which form it
 //! comes.
 
+use reckoner_cli::Exit;
+
 use crate::cli::{reckoner, write};
 use crate::fake::{Fake, Faults};
-use reckoner_cli::Exit;
 
 fn line(account: &str, quantity: &str) -> String {
     with_id("", account, quantity)
@@ -70,7 +71,7 @@ async fn what_cannot_be_known_is_told_before_anything_is_sent() {
     assert_eq!(pushing.counted(), (2, 2_000));
 
     // The memory for ids does not limit a file, because older ids move to disk.
-    pushing.fake.world.lock().ids_bytes_max = 200 * reckoner_shard::usage::ids::ID_BYTES;
+    pushing.fake.world.lock().ids_bytes_max = 200 * reckoner_core::usage::ids::ID_BYTES;
     let many: String = (0..250).map(|id| with_id(&format!("m-{id}"), "acme", "1")).collect();
     assert_eq!(pushing.push("many.jsonl", &many, &[]).await, Exit::Ok);
     assert_eq!(pushing.push("twice.jsonl", &many.repeat(2), &[]).await, Exit::Ok);

@@ -8,9 +8,9 @@ use std::hint::black_box;
 use bytes::Bytes;
 use parquet::errors::Result;
 use parquet::file::writer::SerializedFileWriter;
-use reckoner_shard::base::money::SCALE;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::usage::archive_rows::{ArchiveRecord, ArchiveRow, ArchiveRows};
+use reckoner_core::base::money::SCALE;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::usage::archive_rows::{ArchiveRecord, ArchiveRow, ArchiveRows};
 use serde::Serializer as _;
 
 use super::schema::{COLUMNS, Column, SCHEMA, SETTINGS};

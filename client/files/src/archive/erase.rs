@@ -6,8 +6,8 @@ use parquet::data_type::ByteArray;
 use parquet::errors::Result;
 use parquet::file::metadata::RowGroupMetaData;
 use parquet::file::writer::SerializedFileWriter;
+use reckoner_core::base::id::AccountId;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::AccountId;
 
 use super::read::{ColumnValues, FilePart, damaged, may_hold};
 use super::schema::{Column, SETTINGS};

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::placement::SlotRange;
+use reckoner_core::base::id::ShardId;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::placement::SlotRange;
 
 /// Displays as the file's path in the archive. Names sort by cycle, cluster, shard and number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -11,8 +11,8 @@ use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader, RowGroupMe
 use parquet::file::reader::{ChunkReader, Length};
 use parquet::file::serialized_reader::SerializedPageReader;
 use parquet::file::statistics::Statistics;
+use reckoner_core::base::time::{CycleId, Timestamp};
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::time::{CycleId, Timestamp};
 
 use super::schema::{COLUMNS, Column, SCHEMA};
 

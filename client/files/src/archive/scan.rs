@@ -9,9 +9,9 @@ use std::ops::{ControlFlow, Range};
 
 use futures::future::try_join_all;
 use parquet::file::metadata::RowGroupMetaData;
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::time::{CycleId, Timestamp};
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::Slot;
-use reckoner_shard::base::time::{CycleId, Timestamp};
 
 use super::name::FileName;
 use super::read::{ColumnValues, FilePart, GroupRows, Row, bounds, may_hold, time_of};

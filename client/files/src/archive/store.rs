@@ -9,9 +9,9 @@ use object_store::path::Path;
 use object_store::{GetOptions, GetRange, ObjectStore, ObjectStoreExt as _, PutMode};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::CycleId;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::CycleId;
 
 use super::name::{FileName, cycle_of_folder, folder_of};
 use super::read::{FilePart, check_schema, may_hold};

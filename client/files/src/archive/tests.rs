@@ -7,10 +7,10 @@ use bytes::Bytes;
 use object_store::memory::InMemory;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
-use reckoner_shard::base::id::{AccountId, ShardId, Slot};
-use reckoner_shard::base::time::{CycleId, SECOND, Timestamp};
-use reckoner_shard::placement::SlotRange;
-use reckoner_shard::usage::archive_rows::{ArchiveRecord, ArchiveRow, ArchiveRows};
+use reckoner_core::base::id::{AccountId, ShardId, Slot};
+use reckoner_core::base::time::{CycleId, SECOND, Timestamp};
+use reckoner_core::placement::SlotRange;
+use reckoner_core::usage::archive_rows::{ArchiveRecord, ArchiveRow, ArchiveRows};
 
 use super::*;
 use crate::backup::repository::Location;

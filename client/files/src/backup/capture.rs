@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use futures::future::{try_join, try_join_all};
 use prost::Message as _;
+use reckoner_core::base::hash::{Hash, hex};
+use reckoner_core::base::id::ShardId;
+use reckoner_core::content::ContentId;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{BackupReply, PauseJobsRequest};
-use reckoner_shard::base::hash::{Hash, hex};
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::machine::invoicing::contents::ContentId;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 

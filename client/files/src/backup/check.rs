@@ -6,16 +6,16 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use prost::Message as _;
+use reckoner_core::base::hash::{Hash, hex};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::content::ContentId;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::CatalogueDocument;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto;
-use reckoner_shard::base::hash::{Hash, hex};
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::invoicing::history::named_by_page;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::State;
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::layout::{BackupReader, CATALOGUES, CLUSTER, Manifest, ShardRow, damaged, failed};
 

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use reckoner_core::base::hash::hex;
+use reckoner_core::base::id::ShardId;
+use reckoner_core::content::ContentId;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::hash::hex;
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::machine::invoicing::contents::ContentId;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 

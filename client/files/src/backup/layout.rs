@@ -17,10 +17,10 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use reckoner_core::base::formats::FormatRange;
+use reckoner_core::base::hash::hex;
+use reckoner_core::base::time::CycleId;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::formats::FormatRange;
-use reckoner_shard::base::hash::hex;
-use reckoner_shard::base::time::CycleId;
 use serde::{Deserialize, Serialize};
 
 use crate::db8d293::{self, SEE_UPGRADE_PAGE};

@@ -2,25 +2,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::rules::{MACHINE_VERSION, Rules};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::rounding::RoundingRule;
+use reckoner_rating::adjustments::refund::{check_line, refund_under};
+use reckoner_rating::body::bill::{BillBody, Line, LineKind, RefundedBill, Source};
+use reckoner_rating::body::codec;
+use reckoner_rating::body::view::BillView;
+use reckoner_rating::invoicing::kind::{Kind, Refund};
+use reckoner_rating::invoicing::one_off::adds_up;
+use reckoner_rating::invoicing::void::credit_note;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::rules::{MACHINE_VERSION, Rules};
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::billing::adjustments::refund::{check_line, refund_under};
-use reckoner_shard::billing::body::bill::{BillBody, Line, LineKind, RefundedBill, Source};
-use reckoner_shard::billing::body::codec;
-use reckoner_shard::billing::body::view::BillView;
-use reckoner_shard::billing::invoicing::kind::{Kind, Refund};
-use reckoner_shard::billing::invoicing::one_off::adds_up;
-use reckoner_shard::billing::invoicing::void::credit_note;
-use reckoner_shard::contract::balance::BalanceKey;
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::rounding::RoundingRule;
+use reckoner_terms::balance::BalanceKey;
 
 use super::{Bundle, RunTerms, Verdict, said};
 use crate::compare::changes;
-use crate::unrated::{credited_id, find_unrated};
+use crate::documents::unrated::{credited_id, find_unrated};
 
 /// The voided documents, by the time of their void.
 type Voids = BTreeMap<i64, Vec<BillBody>>;

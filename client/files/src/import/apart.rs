@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use reckoner_shard::base::id::check_name;
-use reckoner_shard::pricing::limits::ATTRIBUTES_MAX;
+use reckoner_core::base::id::check_name;
+use reckoner_core::pricing::limits::ATTRIBUTES_MAX;
 
 use super::item::Item;
 

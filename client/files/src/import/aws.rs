@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::{Quantity, Rate};
+use reckoner_core::base::time::{CycleId, Timestamp};
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::{Quantity, Rate};
-use reckoner_shard::base::time::{CycleId, Timestamp};
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 

@@ -1,7 +1,7 @@
 //! Offers with every defect that real ones have, and what becomes of each.
 
-use reckoner_shard::base::id::CatalogueName;
-use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_core::base::id::CatalogueName;
+use reckoner_core::pricing::document::CatalogueDocument;
 use serde_json::{Value, json};
 
 use super::*;
@@ -289,7 +289,7 @@ fn meters_of_the_version_before_stay_as_they_are() {
             .contains("`os` is needed to distinguish this product from others, but the existing meter Svc/a does not")
     );
     assert_eq!(
-        reckoner_shard::pricing::catalogue::Catalogue::compile(&before).unwrap().check_successor(&built.document),
+        reckoner_core::pricing::catalogue::Catalogue::compile(&before).unwrap().check_successor(&built.document),
         []
     );
 }

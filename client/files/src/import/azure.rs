@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use reckoner_core::base::money::{Quantity, Rate};
+use reckoner_core::base::time::Timestamp;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::money::{Quantity, Rate};
-use reckoner_shard::base::time::Timestamp;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 

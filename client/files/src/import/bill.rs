@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use reckoner_core::base::money::{Quantity, RATE_SCALE, Rate};
+use reckoner_core::base::wide::{Rounding, multiply_divide, power_of_ten};
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::money::{Quantity, RATE_SCALE, Rate};
-use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
 
 use super::item::{Item, List, Note, Origin, Pick, Spot, Tier, Treatment, only};
 use crate::old_bill::layout::{BillFormat, BillOptions, ChargeKind, Field};

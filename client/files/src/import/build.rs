@@ -3,19 +3,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::{CatalogueName, MeterId, check_name};
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::base::problem::Problem;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::pricing::document::{
+use reckoner_core::base::id::{CatalogueName, MeterId, check_name};
+use reckoner_core::base::money::Quantity;
+use reckoner_core::base::problem::Problem;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::document::fee::Prorate;
+use reckoner_core::pricing::document::pool::{Attribution, FreePoolDocument};
+use reckoner_core::pricing::document::price::{Model, PriceDocument, PriceProrate, TierBound, TierDocument};
+use reckoner_core::pricing::document::{
     Aggregation, Bucket, CatalogueDocument, CatalogueKind, LevelDocument, MatchDocument, MeterDocument,
     RoundingDocument, SkuDocument, Spread,
 };
-use reckoner_shard::pricing::document_fee::Prorate;
-use reckoner_shard::pricing::document_pool::{Attribution, FreePoolDocument};
-use reckoner_shard::pricing::document_price::{Model, PriceDocument, PriceProrate, TierBound, TierDocument};
-use reckoner_shard::pricing::limits::BOUND_MAX;
+use reckoner_core::pricing::limits::BOUND_MAX;
+use reckoner_sdk::error::Error;
 
 use super::apart::tell_apart;
 use super::item::{Item, List, Note, Origin, Pool, Spot, Treatment};

@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::{Quantity, Rate};
+use reckoner_core::base::time::CycleId;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::{Quantity, Rate};
-use reckoner_shard::base::time::CycleId;
 use serde::Serialize;
 
 /// A list of this many bytes or more is not read: the largest offer of one region has a few hundred million, and all of

@@ -5,8 +5,8 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::path::Path;
 
+use reckoner_core::base::money::without_exponent;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::money::without_exponent;
 use serde::de::{DeserializeOwned, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 

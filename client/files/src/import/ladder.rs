@@ -2,8 +2,8 @@
 //! one unit is a habit of some lists (a range ends at 20000, the next begins at 20001) and is closed at its lower end;
 //! any other is refused, since nobody can say what its units cost.
 
-use reckoner_shard::base::money::{Quantity, Rate};
-use reckoner_shard::pricing::limits::{BOUND_MAX, RATE_MAX, TIERS_MAX};
+use reckoner_core::base::money::{Quantity, Rate};
+use reckoner_core::pricing::limits::{BOUND_MAX, RATE_MAX, TIERS_MAX};
 
 use super::item::Tier;
 

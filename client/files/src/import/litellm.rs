@@ -6,9 +6,9 @@ use std::path::PathBuf;
 
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
+use reckoner_core::base::money::{RATE_SCALE, Rate};
+use reckoner_core::base::time::Timestamp;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::money::{RATE_SCALE, Rate};
-use reckoner_shard::base::time::Timestamp;
 use rust_decimal::Decimal;
 use serde_json::value::RawValue;
 

@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use reckoner_core::base::money::{Quantity, Rate};
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::money::{Quantity, Rate};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 

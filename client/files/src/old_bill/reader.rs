@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use jiff::tz::TimeZone;
+use reckoner_core::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE, without_exponent};
+use reckoner_core::base::time::{CycleId, HOUR, Timestamp};
+use reckoner_core::base::wide::power_of_ten;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE, without_exponent};
-use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
-use reckoner_shard::base::wide::power_of_ten;
 
 use super::layout::{BillFormat, BillOptions, ChargeKind, Field, Layout, Origin, is_heading};
 use crate::input::{Input, OpenInput};

@@ -2,11 +2,11 @@
 
 use std::borrow::Cow;
 
+use reckoner_core::base::money::Quantity;
+use reckoner_core::base::refusal::Refusal;
 use reckoner_sdk::properties;
 use reckoner_sdk::record_text::{RecordTexts, RecordView};
 use reckoner_sdk::text_value::{MaybeText, id_value};
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::base::refusal::Refusal;
 
 use super::options::{QuantityColumn, ReadOptions};
 use crate::columns::{ColumnName, PROPERTIES};

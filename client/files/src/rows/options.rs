@@ -29,7 +29,6 @@ impl FromStr for QuantityColumn {
 
 /// The options that map a file's columns to usage records.
 #[derive(Args, Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct ReadOptions {
     /// Read a record field from a column or JSON property that has a different name, such as `quantity=units` or
     /// `quantity=usage.tokens`. Can be repeated

@@ -1,9 +1,9 @@
 //! Matches the headings of a table with the fields that a command reads.
 
 use csv::StringRecord;
+use reckoner_core::base::spelling::typing_errors;
 pub use reckoner_sdk::wording::is_alike;
 use reckoner_sdk::wording::letters;
-use reckoner_shard::base::spelling::typing_errors;
 
 /// Headings that a message lists.
 const HEADINGS_LISTED: usize = 40;

@@ -8,7 +8,6 @@ use super::times::{TimePattern, zone_named};
 
 /// How a table is written. Each option is needed only if the file leaves it open.
 #[derive(Args, Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct TableOptions {
     /// Read numbers with a decimal point, such as 1,234.5. Needed only if a number such as 1.200 or 1,200 is ambiguous
     #[arg(long, conflicts_with = "decimal_comma")]

@@ -7,8 +7,8 @@ use std::str::FromStr;
 use jiff::civil::{Date, Time};
 use jiff::fmt::strtime;
 use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
-use reckoner_shard::base::money::parse_scaled;
-use reckoner_shard::base::time::Timestamp;
+use reckoner_core::base::money::parse_scaled;
+use reckoner_core::base::time::Timestamp;
 
 const MONTHS: [&str; 12] = [
     "january",

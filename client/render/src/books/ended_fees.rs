@@ -5,13 +5,13 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::{CycleId, Period, SECOND, Timestamp};
+use reckoner_core::base::wide::Rounding;
+use reckoner_ledger::revenue::FeeTime;
+use reckoner_rating::body::bill::Source;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::{CycleId, Period, SECOND, Timestamp};
-use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::body::bill::Source;
-use reckoner_shard::books::revenue::FeeTime;
 
 use super::pieces::{FeePeriod, fee_times, pieces, spread};
 use super::revenue::{RevenueShare, is_income, monthly_prices};

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use reckoner_shard::base::id::{Currency, Slot};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::body::bill::bill_number;
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::journal::RECEIVABLE;
-use reckoner_shard::books::ledger::ItemKey;
-use reckoner_shard::books::notify::event::{Event, EventKind};
+use reckoner_core::base::id::{Currency, Slot};
+use reckoner_core::base::money::Money;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::journal::RECEIVABLE;
+use reckoner_ledger::ledger::ItemKey;
+use reckoner_ledger::notify::event::{Event, EventKind};
+use reckoner_rating::body::bill::bill_number;
 
 /// An event that moves money, issues a bill or changes its open amount.
 #[derive(Clone, Debug)]

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::{Money, Rate};
+use reckoner_core::base::wide::{Rounding, multiply_divide};
+use reckoner_ledger::day::Day;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::JournalRate;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::{Money, Rate};
-use reckoner_shard::base::wide::{Rounding, multiply_divide};
-use reckoner_shard::books::day::Day;
 
 use crate::invoice::issued::Invoice;
 

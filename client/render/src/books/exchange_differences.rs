@@ -3,20 +3,20 @@
 
 use std::collections::BTreeMap;
 
-use super::journal_file::JournalOptions;
-use super::open_items::histories;
-use super::period::DayRange;
-use super::transactions::{Transaction, of_exchange_difference};
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_ledger::journal::{RECEIVABLE, clearing};
+use reckoner_ledger::ledger::ItemKey;
+use reckoner_ledger::notify::event::EventKind;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::books::journal::{RECEIVABLE, clearing};
-use reckoner_shard::books::ledger::ItemKey;
-use reckoner_shard::books::notify::event::EventKind;
 
 use super::entry::Entry;
 use super::exchange::RateSource;
+use super::journal_file::JournalOptions;
 use super::lots::{Lot, LotChanges};
+use super::open_items::histories;
+use super::period::DayRange;
+use super::transactions::{Transaction, of_exchange_difference};
 
 /// The receivable of one payer in one currency.
 #[derive(Default)]

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::base::wide::{Rounding, multiply_divide};
+use reckoner_rating::body::bill::{LineKind, Source};
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::base::wide::{Rounding, multiply_divide};
-use reckoner_shard::billing::body::bill::{LineKind, Source};
 
 use super::exchange::{Conversion, RateSource};
 use super::lots::{Lot, LotChanges};

@@ -2,20 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use crate::invoice::issued::Invoice;
 use futures::TryStreamExt as _;
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_ledger::day::Day;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{AccountMapping, BooksPartReply, ErpJournalRequest, JournalTransaction, TransactionPosting};
 use reckoner_sdk::task::Offload;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::books::day::Day;
 
 use super::exchange::Conversion;
 use super::journal_text::{Format, JournalText};
 use super::reports::Books;
 use super::sums::{Sums, count, parsed};
 use crate::export::dataset::Dataset;
+use crate::invoice::issued::Invoice;
 
 const ACCOUNT_BYTES_MAX: usize = 100;
 

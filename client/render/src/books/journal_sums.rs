@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use super::exchange::RateSource;
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_ledger::day::Day;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{BooksSum, JournalTransaction, TransactionPosting};
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::books::day::Day;
 
 use super::entry::Entry;
+use super::exchange::RateSource;
 use super::journal_file::JournalOptions;
 use super::sums::Sums;
 use super::transactions::{self, Account, Purpose, Transaction};

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::ops::Range;
 
+use reckoner_ledger::day::Day;
 use reckoner_sdk::proto::{JournalTransaction, TransactionPosting};
-use reckoner_shard::books::day::Day;
 
 use crate::export::dataset::Dataset;
 use crate::export::journal::{declarations, quoted};

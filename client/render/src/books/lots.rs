@@ -1,8 +1,8 @@
 //! Amounts in a foreign currency that stay in the books at the rate at which they entered.
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
 
 use super::exchange::{Conversion, RateSource};
 

@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::ledger::ItemKey;
+use reckoner_ledger::notify::event::EventKind;
 use reckoner_sdk::proto::PastOpenItem;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::ledger::ItemKey;
-use reckoner_shard::books::notify::event::EventKind;
 
 use super::entry::Entry;
 

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use super::exchange::RateSource;
-use super::exchange_differences::exchange_differences;
-use super::historical_rates::{Adjustment, HistoricalRates};
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_ledger::day::Day;
+use reckoner_ledger::notify::event::EventKind;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{BooksPartReply, BooksPartRequest, InvoiceRegisterRow};
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::notify::event::EventKind;
 
 use super::ended_fees::{Corrections, EndedFees, has_long_fee};
 use super::entry::{BillDetail, Entry};
+use super::exchange::RateSource;
+use super::exchange_differences::exchange_differences;
+use super::historical_rates::{Adjustment, HistoricalRates};
 use super::journal_file::JournalOptions;
 use super::journal_sums::JournalSums;
 use super::open_items::{PayerHistory, histories, open_items};

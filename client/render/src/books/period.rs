@@ -3,10 +3,10 @@
 use std::fmt;
 use std::str::FromStr;
 
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_ledger::day::Day;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::PeriodLock;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::books::day::Day;
 
 /// Some days. Both ends are included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

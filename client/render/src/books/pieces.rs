@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::base::wide::{Rounding, multiply_divide};
-use reckoner_shard::billing::body::bill::{Line, LineKind, Source};
-use reckoner_shard::billing::sales::is_proceeds;
-use reckoner_shard::books::revenue::FeeTime;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::base::wide::{Rounding, multiply_divide};
+use reckoner_ledger::revenue::FeeTime;
+use reckoner_rating::body::bill::{Line, LineKind, Source};
+use reckoner_rating::sales::is_proceeds;
 
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::{SumKind, sum_of};

@@ -1,18 +1,17 @@
 //! Rolls balances forward through a period by the journal, and takes their closing values from the subledgers.
 
-use super::transactions::Purpose;
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_ledger::journal::RECEIVABLE;
+use reckoner_ledger::notify::event::EventKind;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{BalanceRollForward, BooksSum};
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::books::journal::RECEIVABLE;
-use reckoner_shard::books::notify::event::EventKind;
 
 use super::entry::Entry;
 use super::period::{DayRange, month_of};
 use super::revenue::RevenueShare;
 use super::sums::{Sums, parsed};
-use super::transactions::{self, Account, DEFERRED, Transaction, UNBILLED, booking_month};
+use super::transactions::{self, Account, DEFERRED, Purpose, Transaction, UNBILLED, booking_month};
 use crate::export::journal::BillPostings;
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::{SumKind, summary};

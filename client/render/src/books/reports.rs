@@ -3,6 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::base::wide::Rounding;
+use reckoner_core::placement::SLOTS;
 use reckoner_sdk::client::{Client, ReportParts};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{
@@ -10,11 +15,6 @@ use reckoner_sdk::proto::{
     GetLocksRequest, InvoiceRegisterReport, OpenTask, PastReceivablesReport, ReceivablesTotal, ReconciliationReport,
     ReverseChargeReport, ReverseChargeRow, TaxReport, TaxReportRow,
 };
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::placement::SLOTS;
 
 use super::period::{DayRange, Locks, month_of};
 use super::reconciliation::roll_forwards;

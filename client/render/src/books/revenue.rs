@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::{CycleId, DAY, Period, Timestamp};
+use reckoner_core::base::wide::{Rounding, multiply_divide};
+use reckoner_ledger::revenue::{BREAKAGE_SERVICE, FeeTime};
+use reckoner_rating::body::bill::Source;
+use reckoner_rating::invoicing::kind::Kind;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::{CycleId, DAY, Period, Timestamp};
-use reckoner_shard::base::wide::{Rounding, multiply_divide};
-use reckoner_shard::billing::body::bill::Source;
-use reckoner_shard::billing::invoicing::kind::Kind;
-use reckoner_shard::books::revenue::{BREAKAGE_SERVICE, FeeTime};
 
 use super::pieces::{Piece, fee_times, pieces, spread};
 use crate::export::journal::{BillPostings, bill_postings};

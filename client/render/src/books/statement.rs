@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::money::Money;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::notify::event::EventKind;
 use reckoner_sdk::proto::StatementLine;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::notify::event::EventKind;
 
 use super::entry::Entry;
 use super::open_items::histories;

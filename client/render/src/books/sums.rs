@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::money::Money;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::BooksSum;
-use reckoner_shard::base::money::Money;
 
 /// `N` amounts for each key. A count is an amount of whole units.
 pub(super) struct Sums<K, const N: usize>(pub BTreeMap<K, [i128; N]>);

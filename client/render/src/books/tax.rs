@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
+use reckoner_core::base::money::{Money, Rate};
+use reckoner_core::base::wide::Rounding;
+use reckoner_core::pricing::order::Stage;
+use reckoner_ledger::day::Day;
+use reckoner_rating::body::bill::{Line, LineKind, Source};
+use reckoner_rating::invoicing::kind::Kind;
+use reckoner_rating::sales::is_proceeds;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::money::{Money, Rate};
-use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::body::bill::{Line, LineKind, Source};
-use reckoner_shard::billing::invoicing::kind::Kind;
-use reckoner_shard::billing::sales::is_proceeds;
-use reckoner_shard::books::day::Day;
-use reckoner_shard::contract::document_tax::TaxTreatment;
-use reckoner_shard::pricing::order::Stage;
+use reckoner_terms::document::tax::TaxTreatment;
 
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::{SumKind, summary, voided_bill};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::{Money, Rate};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::BooksSum;
-use reckoner_shard::base::hash::Hash;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::{Money, Rate};
 
 use super::entry::BillDetail;
 use super::exchange::converted_back;

@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::CycleId;
+use reckoner_ledger::cash::payment::{Direction, PaymentState};
+use reckoner_ledger::day::Day;
+use reckoner_ledger::journal::RECEIVABLE;
+use reckoner_ledger::notify::event::EventKind;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::books::cash::payment::{Direction, PaymentState};
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::journal::RECEIVABLE;
-use reckoner_shard::books::notify::event::EventKind;
 
 use super::entry::Entry;
 use super::exchange::{Conversion, RateSource};

@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::base::id::ClauseId;
+use reckoner_core::base::money::Money;
+use reckoner_core::pricing::order::Stage;
+use reckoner_rating::body::bill::{Line, LineKind, Source};
+use reckoner_rating::usage::attribute::prorata;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::ClauseId;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::body::bill::{Line, LineKind, Source};
-use reckoner_shard::billing::rating::attribute::prorata;
-use reckoner_shard::pricing::order::Stage;
 
 use crate::invoice::issued::{Invoice, kind_of};
 use crate::invoice::summary::voided_bill;

@@ -1,8 +1,8 @@
 //! The contract commitments of FOCUS 1.4: the running year of each clause `commitment`, and each prepayment.
 
-use reckoner_shard::base::money::{Money, Rate};
-use reckoner_shard::base::time::{CycleId, CycleOrDay, Timestamp, YEAR};
-use reckoner_shard::contract::document::{ClauseDocument, ContractDocument};
+use reckoner_core::base::money::{Money, Rate};
+use reckoner_core::base::time::{CycleId, CycleOrDay, Timestamp, YEAR};
+use reckoner_terms::document::{ClauseDocument, ContractDocument};
 
 use super::table::ColumnType::{Decimal, Price, Text, Time};
 use super::table::{Column, Row};

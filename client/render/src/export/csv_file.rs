@@ -3,7 +3,7 @@
 use std::fmt::{Display, Write as _};
 use std::io;
 
-use reckoner_shard::base::time::{SECOND, Timestamp};
+use reckoner_core::base::time::{SECOND, Timestamp};
 
 use super::values::Value;
 

@@ -5,12 +5,12 @@ use std::str::FromStr;
 
 use clap::ValueEnum;
 use jiff::civil::Date;
+use reckoner_core::base::time::Timestamp;
+use reckoner_ledger::day::Day;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::ErpJournalRequest;
 use reckoner_sdk::task::Offload;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::books::day::Day;
 
 use crate::books::period::DayRange;
 use crate::books::reports::Books;

@@ -4,16 +4,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::wide::Rounding;
+use reckoner_rating::body::bill::BalanceChange;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::ShowBillsRequest;
-use reckoner_shard::base::id::{AccountId, Currency};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::body::bill::BalanceChange;
-use reckoner_shard::contract::balance::BalanceKey;
-use reckoner_shard::contract::balance::BalanceKind::{self, Forfeited, Prepayment, Purchase, Refunded, RefundedUse};
-use reckoner_shard::contract::terms::{Contract, Mechanism};
+use reckoner_terms::balance::BalanceKey;
+use reckoner_terms::balance::BalanceKind::{self, Forfeited, Prepayment, Purchase, Refunded, RefundedUse};
+use reckoner_terms::contract::{Contract, Mechanism};
 
 use super::journal::bill_postings;
 use super::prepayments::valued_prepayments;

@@ -5,8 +5,8 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
+use reckoner_core::base::hash::hex;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::hash::hex;
 use serde::{Deserialize, Serialize};
 
 use super::csv_file::CsvFile;

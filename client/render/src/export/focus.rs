@@ -4,12 +4,12 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use reckoner_shard::base::money::{Money, Quantity, RATE_SCALE, Rate};
-use reckoner_shard::base::time::{Period, Timestamp};
-use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
-use reckoner_shard::billing::body::bill::{Item, Line, Source, Tier};
-use reckoner_shard::billing::body::view::LineView;
-use reckoner_shard::pricing::order::Stage;
+use reckoner_core::base::money::{Money, Quantity, RATE_SCALE, Rate};
+use reckoner_core::base::time::{Period, Timestamp};
+use reckoner_core::base::wide::{Rounding, multiply_divide, power_of_ten};
+use reckoner_core::pricing::order::Stage;
+use reckoner_rating::body::bill::{Item, Line, Source, Tier};
+use reckoner_rating::body::view::LineView;
 use serde_json::{Map, json};
 
 use super::charges::{Category, Charge};

@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::wide::Rounding;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
+use reckoner_terms::balance::{BalanceKey, BalanceKind};
 
 use super::dataset::Dataset;
 use super::prepayments::{Credits, clear_remainders, revalue, valued_prepayments};

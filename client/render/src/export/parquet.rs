@@ -12,8 +12,8 @@ use parquet::errors::Result;
 use parquet::file::properties::WriterProperties;
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::parser::parse_message_type;
-use reckoner_shard::base::money::{Money, Rate};
-use reckoner_shard::base::time::SECOND;
+use reckoner_core::base::money::{Money, Rate};
+use reckoner_core::base::time::SECOND;
 
 use super::table::{Column, ColumnType, Row};
 use super::values::Value;

@@ -6,8 +6,8 @@ use std::io::{self, Write as _};
 use std::ops::Range;
 use std::path::PathBuf;
 
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::placement::SLOTS;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::placement::SLOTS;
 
 use super::dataset::Dataset;
 use super::files::{ExportedFiles, Layout, OpenFiles};

@@ -1,12 +1,12 @@
 //! Counters, bills and lines in our own columns, which have the names that JSON has for them.
 
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Quantity;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_rating::body::bill::Line;
+use reckoner_rating::body::view::LineView;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::UsageCounter;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::body::bill::Line;
-use reckoner_shard::billing::body::view::LineView;
 use serde_json::{Map, Value};
 
 use super::table::ColumnType::{Count, Decimal, Price, Text, Time};

@@ -4,15 +4,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::{Money, SCALE};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::base::wide::{Rounding, power_of_ten};
+use reckoner_core::pricing::order::Stage;
+use reckoner_rating::body::bill::{BillBody, Line, LineKind, Source};
+use reckoner_rating::usage::attribute::prorata;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::{Money, SCALE};
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::base::wide::{Rounding, power_of_ten};
-use reckoner_shard::billing::body::bill::{BillBody, Line, LineKind, Source};
-use reckoner_shard::billing::rating::attribute::prorata;
-use reckoner_shard::contract::balance::BalanceKind;
-use reckoner_shard::pricing::order::Stage;
+use reckoner_terms::balance::BalanceKind;
 
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::SumKind;

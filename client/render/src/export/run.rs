@@ -6,15 +6,15 @@ use std::sync::Arc;
 
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::CycleId;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::customers::{CycleState, customers};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{CustomerBills, GetUsageRequest, Hierarchy, ShowBillsRequest};
 use reckoner_sdk::task::Offload;
-use reckoner_shard::base::id::{AccountId, Currency};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::base::time::CycleId;
 use serde::{Deserialize, Serialize};
 
 use super::charges::charges;

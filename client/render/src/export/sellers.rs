@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::wide::Rounding;
+use reckoner_rating::body::bill::LineKind;
+use reckoner_rating::sales::{MARKETPLACE, is_proceeds, net_amounts};
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::body::bill::LineKind;
-use reckoner_shard::billing::sales::{MARKETPLACE, is_proceeds, net_amounts};
 
 use crate::invoice::issued::Invoice;
 use crate::invoice::summary::{SumKind, sum_of};

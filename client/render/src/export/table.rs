@@ -1,8 +1,8 @@
 //! Rows with typed cells, and their form as CSV.
 
-use reckoner_shard::base::money::{Money, Quantity, Rate};
-use reckoner_shard::base::text::is_same_text;
-use reckoner_shard::base::time::Timestamp;
+use reckoner_core::base::money::{Money, Quantity, Rate};
+use reckoner_core::base::text::is_same_text;
+use reckoner_core::base::time::Timestamp;
 
 use super::csv_file::{CsvFile, is_formula};
 use super::values::{RowSink, Value};

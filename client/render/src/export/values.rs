@@ -1,7 +1,7 @@
 //! Rows that borrow their texts, so that an export can write a bill's lines to a file without copying them first.
 
-use reckoner_shard::base::money::{Money, Quantity, Rate};
-use reckoner_shard::base::time::Timestamp;
+use reckoner_core::base::money::{Money, Quantity, Rate};
+use reckoner_core::base::time::Timestamp;
 
 /// The value of one cell.
 #[derive(Clone, Copy)]

@@ -1,8 +1,8 @@
 //! Prints a payer's statement of account.
 
+use reckoner_core::parties::party::{BillToDocument, IssuerDocument};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::AccountStatement;
-use reckoner_shard::base::party::{BillToDocument, IssuerDocument};
 
 use super::pdf::{file, statement_layout};
 

@@ -3,13 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use reckoner_shard::base::money::{Money, Rate};
-use reckoner_shard::base::party::BillToDocument;
-use reckoner_shard::base::time::{CycleId, Period};
-use reckoner_shard::billing::body::bill::{BalanceChange, BillBody, Line, LineKind, Source};
-use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
-use reckoner_shard::contract::document_tax::TaxRateDocument;
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_core::base::money::{Money, Rate};
+use reckoner_core::base::time::{CycleId, Period};
+use reckoner_core::parties::party::BillToDocument;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_rating::body::bill::{BalanceChange, BillBody, Line, LineKind, Source};
+use reckoner_terms::balance::{BalanceKey, BalanceKind};
+use reckoner_terms::document::tax::TaxRateDocument;
 
 use super::issued::{AmendedBills, Invoice};
 

@@ -5,27 +5,27 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::hash::{Hash, hex};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_ledger::fee_shares::{fee_shares, has_dated_discount};
+use reckoner_rating::body::bill::{LineKind, Source};
+use reckoner_rating::invoicing::kind::Kind;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{Bill, BillForm, ContractText, CustomerBills, ShowBillsRequest};
 use reckoner_sdk::task::Offload;
-use reckoner_sdk::wire::bills::{SHADOW, body_of};
 use reckoner_sdk::wire::profiles::bill_profile_in;
-use reckoner_shard::account::document::HierarchyDocument;
-use reckoner_shard::base::calendar::Calendar;
-use reckoner_shard::base::hash::{Hash, hex};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::body::bill::{LineKind, Source};
-use reckoner_shard::billing::invoicing::kind::Kind;
-use reckoner_shard::books::fee_shares::{fee_shares, has_dated_discount};
-use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::contract::holdings::split::has_hash;
-use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_terms::document::ContractDocument;
+use reckoner_terms::holdings::split::has_hash;
 
 use super::amendment::AmendmentSearch;
 use super::issued::{AmendedBills, Invoice, Seller};
 use super::{payment, remaining_credit};
+use crate::wire::{SHADOW, body_of};
 
 /// Reads invoices, and each catalogue once.
 pub struct InvoiceReader {

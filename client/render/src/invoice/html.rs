@@ -3,24 +3,22 @@
 //! instead.
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::{Money, Rate};
+use reckoner_core::base::time::Period;
+use reckoner_core::pricing::order::Stage;
+use reckoner_rating::body::bill::{Line, Source};
+use reckoner_rating::body::shortfall_line::discounted_true_up;
+use reckoner_rating::body::view::LineView;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::{Money, Rate};
-use reckoner_shard::base::time::Period;
-use reckoner_shard::billing::body::bill::{Line, Source};
-use reckoner_shard::billing::body::shortfall_line::discounted_true_up;
-use reckoner_shard::billing::body::view::LineView;
-use reckoner_shard::pricing::order::Stage;
 
-use super::compact_html;
 use super::issued::{Invoice, days};
 use super::itemized::model::ItemizedInvoice;
 use super::labels::{self, PartyBlock, grouped, payable_word};
 use super::net_summary::net_summary;
-use super::payment;
 use super::plan_periods::UsagePeriods;
-use super::shortfall;
 use super::summary::{Sum, SumKind};
+use super::{compact_html, payment, shortfall};
 
 const STYLE: &str = include_str!("print.css");
 

@@ -3,29 +3,29 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
-use reckoner_sdk::error::Error;
-use reckoner_shard::base::calendar::Calendar;
-use reckoner_shard::base::id::{AccountId, Currency};
-use reckoner_shard::base::money::{Money, Rate};
-use reckoner_shard::base::party::{
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::{Money, Rate};
+use reckoner_core::base::time::{DAY, Period, Timestamp};
+use reckoner_core::base::wide::Rounding;
+use reckoner_core::parties::party::{
     BillToDocument, EInvoiceProfile, InvoiceLayout, IssuerDocument, PAYMENT_DAYS_DEFAULT, ServiceDocument,
 };
-use reckoner_shard::base::time::{DAY, Period, Timestamp};
-use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::adjustments::paid_terms::AT_RATE_OF_THEN;
-use reckoner_shard::billing::adjustments::refund::ALREADY_REFUNDED;
-use reckoner_shard::billing::adjustments::return_stage::GOES_BACK;
-use reckoner_shard::billing::body::bill::{BillBody, Line, LineKind, PricePart, Source, bill_number};
-use reckoner_shard::books::cash::settlement::{Settlement, SettlementMethod};
-use reckoner_shard::books::fee_shares::FeeShares;
-use reckoner_shard::contract::balance::BalanceKind;
-use reckoner_shard::contract::currency::Exchange;
-use reckoner_shard::contract::document::{ClauseDocument, ContractDocument};
-use reckoner_shard::contract::document_tax::{TaxRateDocument, TaxTreatment};
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::{CatalogueDocument, TaxRounding};
-use reckoner_shard::pricing::order::Stage;
-use reckoner_shard::pricing::shared_terms::SharedTerms;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::{CatalogueDocument, TaxRounding};
+use reckoner_core::pricing::order::Stage;
+use reckoner_core::pricing::shared_terms::SharedTerms;
+use reckoner_ledger::cash::settlement::{Settlement, SettlementMethod};
+use reckoner_ledger::fee_shares::FeeShares;
+use reckoner_rating::adjustments::paid_terms::AT_RATE_OF_THEN;
+use reckoner_rating::adjustments::refund::ALREADY_REFUNDED;
+use reckoner_rating::adjustments::return_stage::GOES_BACK;
+use reckoner_rating::body::bill::{BillBody, Line, LineKind, PricePart, Source, bill_number};
+use reckoner_sdk::error::Error;
+use reckoner_terms::balance::BalanceKind;
+use reckoner_terms::clauses::currency::Exchange;
+use reckoner_terms::document::tax::{TaxRateDocument, TaxTreatment};
+use reckoner_terms::document::{ClauseDocument, ContractDocument};
 
 use super::price_periods::PricePeriods;
 

@@ -1,10 +1,10 @@
 //! The texts that all formats of an invoice share, in the payer's language.
 
-use reckoner_shard::base::money::{Money, Rate};
-use reckoner_shard::base::time::Period;
-use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::contract::currency::Exchange;
-use reckoner_shard::pricing::document::TaxRounding;
+use reckoner_core::base::money::{Money, Rate};
+use reckoner_core::base::time::Period;
+use reckoner_core::base::wide::Rounding;
+use reckoner_core::pricing::document::TaxRounding;
+use reckoner_terms::clauses::currency::Exchange;
 
 use super::issued::{Invoice, days};
 use super::summary::{Sum, SumKind};

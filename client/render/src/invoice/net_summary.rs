@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::base::money::{Money, SCALE};
+use reckoner_core::base::wide::{Rounding, power_of_ten};
+use reckoner_core::pricing::order::Stage;
+use reckoner_rating::usage::attribute::in_steps;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::money::{Money, SCALE};
-use reckoner_shard::base::wide::{Rounding, power_of_ten};
-use reckoner_shard::billing::rating::attribute::in_steps;
-use reckoner_shard::pricing::order::Stage;
 
 use super::issued::Invoice;
 use super::itemized::included_taxes;

@@ -1,11 +1,11 @@
 //! Reads from the ledger how an invoice is paid, and words it for all formats.
 
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
+use reckoner_ledger::cash::settlement::{DebitNotice, Settlement, SettlementMethod};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{SettlementReply, SettlementRequest};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::books::cash::settlement::{DebitNotice, Settlement, SettlementMethod};
 
 use super::issued::Invoice;
 use super::labels;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::id::{GroupName, PriceId};
-use reckoner_shard::base::time::{DAY, HOUR, Period, Timestamp};
-use reckoner_shard::billing::body::bill::{Line, PricePart, Source};
-use reckoner_shard::billing::plans::plan_terms::{PlanTerms, User, expand};
-use reckoner_shard::contract::terms::Contract;
-use reckoner_shard::pricing::catalogue::{Catalogue, Price};
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::id::{GroupName, PriceId};
+use reckoner_core::base::time::{DAY, HOUR, Period, Timestamp};
+use reckoner_core::pricing::catalogue::{Catalogue, Price};
+use reckoner_rating::body::bill::{Line, PricePart, Source};
+use reckoner_rating::plans::plan_terms::{PlanTerms, User, expand};
+use reckoner_terms::contract::Contract;
 use serde_json::json;
 
 use super::issued::Invoice;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use reckoner_shard::base::money::Rate;
-use reckoner_shard::base::time::{Period, Timestamp};
-use reckoner_shard::billing::body::bill::{Line, Source};
-use reckoner_shard::pricing::document_price::{PriceDocument, TierDocument};
+use reckoner_core::base::money::Rate;
+use reckoner_core::base::time::{Period, Timestamp};
+use reckoner_core::pricing::document::price::{PriceDocument, TierDocument};
+use reckoner_rating::body::bill::{Line, Source};
 
 /// The rates of a price's tiers from a local day on.
 type DatedRates = (Timestamp, Vec<Rate>);

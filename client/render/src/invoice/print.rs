@@ -1,7 +1,7 @@
 //! Prints an invoice in a chosen format. The command line and the API both call this.
 
+use reckoner_core::parties::party::EInvoiceProfile;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::party::EInvoiceProfile;
 
 use super::e_invoice::model::EInvoice;
 use super::e_invoice::{cii, ubl};
@@ -11,7 +11,6 @@ use super::{html, payment, pdf};
 
 /// A file format for invoices and credit notes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Format {
     Html,
     /// PDF/A-3, with Factur-X data if the payer gets e-invoices.
@@ -46,7 +45,6 @@ const NAMES: [(&str, Format); 9] = [
 
 /// A printed invoice.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Printout {
     pub bytes: Vec<u8>,
     /// Describes content that the file lacks, such as characters without a font.

@@ -3,20 +3,20 @@
 
 use std::collections::BTreeSet;
 
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::base::wide::Rounding;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::invoicing::kind::Kind;
+use reckoner_rating::standing::wallets::Wallets;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{Bill, BillForm, ShowBillsRequest};
 use reckoner_sdk::task::Offload;
-use reckoner_sdk::wire::bills::body_of;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::billing::invoicing::kind::Kind;
-use reckoner_shard::contract::terms::{Clause, Contract, Mechanism};
-use reckoner_shard::machine::authorization::wallets::Wallets;
+use reckoner_terms::contract::{Clause, Contract, Mechanism};
 
 use super::issued::Invoice;
+use crate::wire::body_of;
 
 /// The balance of the credits and prepayments after an invoice, without the bills of later cycles. `None` if the
 /// invoice states none.

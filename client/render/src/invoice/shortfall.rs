@@ -1,8 +1,8 @@
 //! The service period and the arithmetic of a commitment's shortfall on an invoice.
 
-use reckoner_shard::base::time::Period;
-use reckoner_shard::billing::body::bill::Line;
-use reckoner_shard::billing::body::shortfall_line::ShortfallLine;
+use reckoner_core::base::time::Period;
+use reckoner_rating::body::bill::Line;
+use reckoner_rating::body::shortfall_line::ShortfallLine;
 
 use super::issued::Invoice;
 use super::labels::grouped;

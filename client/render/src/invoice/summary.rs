@@ -5,12 +5,12 @@ mod v1;
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::money::{Money, Rate, SCALE};
+use reckoner_core::base::wide::{Rounding, multiply_divide, power_of_ten};
+use reckoner_rating::adjustments::refund::ALREADY_REFUNDED;
+use reckoner_rating::body::bill::{Line, LineKind, Source};
+use reckoner_rating::usage::attribute::in_steps;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::money::{Money, Rate, SCALE};
-use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
-use reckoner_shard::billing::adjustments::refund::ALREADY_REFUNDED;
-use reckoner_shard::billing::body::bill::{Line, LineKind, Source};
-use reckoner_shard::billing::rating::attribute::in_steps;
 
 use super::issued::{Invoice, kind_of};
 

@@ -6,8 +6,8 @@
 //! use reckoner_sdk::batch::batcher::Batcher;
 //! use reckoner_sdk::batch::gather::BatchSettings;
 //! use reckoner_sdk::batch::records::AnsweredRecords;
-//! use reckoner_shard::base::{id::{AccountId, ProducerId}, time::Timestamp};
-//! use reckoner_shard::usage::series::SeriesKey;
+//! use reckoner_core::base::{id::{AccountId, ProducerId}, time::Timestamp};
+//! use reckoner_core::usage::series::SeriesKey;
 //!
 //! let producer = ProducerId::new("meter-7").unwrap();
 //! let epoch = client.open_producer(&producer, None, None).await?.epoch;
@@ -28,12 +28,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use reckoner_shard::base::id::{AccountId, ProducerId, Slot};
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::placement::SLOTS;
-use reckoner_shard::usage::record::UsageRecord;
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_core::base::id::{AccountId, ProducerId, Slot};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::SLOTS;
+use reckoner_core::usage::record::UsageRecord;
+use reckoner_core::usage::series::SeriesKey;
 use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::time::Instant;
 
@@ -43,9 +43,7 @@ use super::records::{OptionalFields, PendingRecord, Series};
 use crate::client::Client;
 use crate::directory::HOME_RETENTION;
 use crate::error::Error;
-use crate::properties;
-use crate::proto;
-use crate::task;
+use crate::{properties, proto, task};
 
 /// Gathers and sends the usage of one producer. Clones share it; records of one clone keep their order. Dropping the
 /// last clone gives up what has no verdict: call [`Batcher::flush`] first.

@@ -6,11 +6,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use hashbrown::{DefaultHashBuilder, HashTable};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::Refusal;
-use reckoner_shard::base::text::is_same_text;
-use reckoner_shard::usage::record::{RecordValues, UsageRecord, check_dimensions, check_ids, check_times};
-use reckoner_shard::usage::series::Dimensions;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::text::is_same_text;
+use reckoner_core::usage::record::{RecordValues, UsageRecord, check_dimensions, check_ids, check_times};
+use reckoner_core::usage::series::Dimensions;
 
 use crate::record_text::{BareDays, RecordView};
 

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use reckoner_shard::base::id::{ShardId, Slot};
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::machine::command::Verdict;
-use reckoner_shard::placement::SLOTS;
-use reckoner_shard::usage::segment::{BATCH_BYTES_MAX, BATCH_RECORDS_MAX};
+use reckoner_core::base::id::{ShardId, Slot};
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::placement::SLOTS;
+use reckoner_core::usage::segment::{BATCH_BYTES_MAX, BATCH_RECORDS_MAX};
+use reckoner_core::usage::verdict::Verdict;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -24,10 +24,9 @@ use super::lane::{Event, InFlight, Lane, LaneEvent};
 use super::numbers::Numbers;
 use super::records::{AnsweredRecords, Records, ReroutedRecord, Run};
 use crate::error::Error;
-use crate::proto;
 use crate::retry::Waits;
 use crate::routes::REFRESH_INTERVAL;
-use crate::task;
+use crate::{proto, task};
 
 /// A batch ends before a record could take it over the limit: a definition has at most 5 names and 16 attributes of two
 /// names, 128 bytes each, and properties have at most 4 KiB.

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::pricing::document::Aggregation;
-use reckoner_shard::usage::series::{Dimensions, SeriesKey};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Quantity;
+use reckoner_core::pricing::document::Aggregation;
+use reckoner_core::usage::series::{Dimensions, SeriesKey};
 use tokio::time::Instant;
 
 use super::batcher::Batcher;

@@ -7,13 +7,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use reckoner_shard::base::id::{ProducerId, ShardId, Slot};
-use reckoner_shard::base::refusal::Refusal;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::machine::command::Verdict;
-use reckoner_shard::placement::SLOTS;
-use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_core::base::id::{ProducerId, ShardId, Slot};
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::SLOTS;
+use reckoner_core::usage::segment::BATCH_RECORDS_MAX;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_core::usage::verdict::Verdict;
 use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::time::Instant;
 
@@ -111,7 +111,7 @@ pub(super) struct BatcherShared {
     /// `None`: by id.
     pub epoch: Option<u64>,
     /// Set if the records are restated totals.
-    pub totals_as_of: Option<reckoner_shard::base::time::Timestamp>,
+    pub totals_as_of: Option<reckoner_core::base::time::Timestamp>,
     pub room: Arc<Semaphore>,
     /// Records pushed and not answered.
     pub outstanding: AtomicU64,

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use reckoner_shard::base::id::ShardId;
+use reckoner_core::base::id::ShardId;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -13,10 +13,9 @@ use tonic::Request;
 use super::records::Run;
 use crate::client::Client;
 use crate::error::Error;
-use crate::proto;
 use crate::proto::rpc;
 use crate::retry::Waits;
-use crate::task;
+use crate::{proto, task};
 
 /// What happens on a stream.
 #[derive(Debug)]

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use reckoner_shard::machine::command::NO_SERIES;
-use reckoner_shard::usage::segment::Reference;
-use reckoner_shard::usage::segment_writer::Writer;
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_core::usage::segment::Reference;
+use reckoner_core::usage::segment_writer::Writer;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_core::usage::verdict::NO_SERIES;
 
 use super::records::PendingRecord;
 

@@ -5,13 +5,13 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use reckoner_shard::base::id::Slot;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::Refusal;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::machine::command::Verdict;
-use reckoner_shard::placement::SLOTS;
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::SLOTS;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_core::usage::verdict::Verdict;
 use tokio::sync::OwnedSemaphorePermit;
 
 /// A series as one batcher knows it: cheap to copy, good for that batcher alone.

@@ -1,6 +1,6 @@
 //! The calls that make small changes to one customer. All are safe to repeat.
 
-use reckoner_shard::base::id::AccountId;
+use reckoner_core::base::id::AccountId;
 
 use super::Client;
 use super::calls::{calls, target_of};
@@ -48,10 +48,7 @@ impl Client {
         self.customer_documents(request).await
     }
 
-    pub(crate) async fn customer_documents(
-        &self,
-        request: proto::DocumentsRequest,
-    ) -> Result<proto::DocumentsReply, Error> {
+    pub async fn customer_documents(&self, request: proto::DocumentsRequest) -> Result<proto::DocumentsReply, Error> {
         self.ask(target_of(Some(&request.customer)), SHOW_DOCUMENTS, request).await
     }
 }

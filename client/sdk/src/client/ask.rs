@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use prost::Message;
-use reckoner_shard::base::id::ShardId;
+use reckoner_core::base::id::ShardId;
 use tokio::time::Instant;
 use tonic::{Request, Streaming};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use reckoner_shard::usage::record::UsageRecord;
+use reckoner_core::usage::record::UsageRecord;
 
 use super::Client;
 use super::calls::{calls, target_of};

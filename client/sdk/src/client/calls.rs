@@ -1,6 +1,6 @@
 //! What the plain calls share, which take the contract's request and answer its reply: their form, and their pages.
 
-use reckoner_shard::placement::slot_of;
+use reckoner_core::placement::slot_of;
 
 use super::Target;
 use crate::error::Error;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use reckoner_shard::base::hash::Hash;
+use reckoner_core::base::hash::Hash;
 
 use super::Client;
 use crate::error::Error;

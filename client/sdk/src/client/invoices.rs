@@ -1,6 +1,6 @@
 //! The calls for voids, one-off invoices and unpriced usage.
 
-use reckoner_shard::base::time::CycleId;
+use reckoner_core::base::time::CycleId;
 
 use super::Client;
 use super::calls::{all_pages, calls};

@@ -1,7 +1,7 @@
 //! The calls of the migration tools.
 
-use reckoner_shard::base::id::Slot;
-use reckoner_shard::placement::slot_of;
+use reckoner_core::base::id::Slot;
+use reckoner_core::placement::slot_of;
 
 use super::calls::calls;
 use super::{Client, Target};

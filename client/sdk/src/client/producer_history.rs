@@ -1,9 +1,9 @@
 //! The calls that read what producers have sent.
 
 use futures::TryStreamExt as _;
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::placement::SLOTS;
+use reckoner_core::base::id::ProducerId;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::SLOTS;
 
 use super::calls::target_of;
 use super::{Client, Target};

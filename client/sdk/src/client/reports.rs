@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use futures::stream::{self, BoxStream, StreamExt as _};
 use prost::Message;
-use reckoner_shard::base::id::Slot;
-use reckoner_shard::base::time::CycleId;
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::time::CycleId;
 use tonic::Streaming;
 
 use super::{Client, Target};

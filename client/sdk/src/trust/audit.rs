@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use reckoner_shard::base::hash::hex;
+use reckoner_core::base::hash::hex;
 
 use super::token::sha256;
 

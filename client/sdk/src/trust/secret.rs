@@ -17,8 +17,8 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
     KeyUsagePurpose,
 };
-use reckoner_shard::base::hash::hex;
-use reckoner_shard::base::time::Period;
+use reckoner_core::base::hash::hex;
+use reckoner_core::base::time::Period;
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, TrustAnchor};

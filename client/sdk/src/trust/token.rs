@@ -2,7 +2,7 @@
 //! has a token can tell the cluster from an impostor without being handed a certificate. The check tells a typing error
 //! from a revocation. What a token may do is in the cluster's tables.
 
-use reckoner_shard::base::hash::{Hash, hex};
+use reckoner_core::base::hash::{Hash, hex};
 
 /// What every token begins with; scanners for leaked secrets look for it.
 pub const PREFIX: &str = "rk_";

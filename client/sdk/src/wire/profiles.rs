@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::profile::{CustomerProfile, ProfileChange};
-use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::parties::profile::{CustomerProfile, ProfileChange};
 
 use crate::proto;
 use crate::record_text::Value;

@@ -1,6 +1,6 @@
 //! Refusals and positions on the wire.
 
-use reckoner_shard::base::refusal::Refusal;
+use reckoner_core::base::refusal::Refusal;
 
 use crate::proto;
 

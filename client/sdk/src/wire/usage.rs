@@ -1,12 +1,12 @@
 //! Rows of usage and their verdicts.
 
-use reckoner_shard::base::id::{AccountId, ProducerId};
-use reckoner_shard::base::money::{Excess, Money, Quantity};
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::machine::command::Verdict;
-use reckoner_shard::usage::correction::RecordReference;
-use reckoner_shard::usage::record::UsageRecord;
+use reckoner_core::base::id::{AccountId, ProducerId};
+use reckoner_core::base::money::{Excess, Money, Quantity};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::usage::correction::RecordReference;
+use reckoner_core::usage::record::UsageRecord;
+use reckoner_core::usage::verdict::Verdict;
 
 use super::refusals::refusal;
 use crate::proto;

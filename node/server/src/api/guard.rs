@@ -14,16 +14,16 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use futures::TryStreamExt as _;
+use reckoner_cluster::metadata::command::NodeState;
+use reckoner_cluster::metadata::survival::Former;
+use reckoner_cluster::peers::channel::NODE_KEY;
+use reckoner_cluster::routing::context::Context;
+use reckoner_runtime::config::Config;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::routes::CLUSTER_KEY;
 use tonic::{Code, Status};
 
-use crate::base::config::Config;
-use crate::base::error::ApiError;
 use crate::http::problem::Problem;
-use crate::peers::channel::NODE_KEY;
-use crate::routing::context::Context;
-use crate::tables::command::NodeState;
-use crate::tables::survival::Former;
 
 /// Ends of names that no public server of names answers for: a page of a stranger cannot have come from there.
 const PRIVATE_DOMAINS: [&str; 6] = ["localhost", "local", "internal", "svc", "lan", "home.arpa"];

@@ -8,15 +8,14 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::{Extension, Router};
+use reckoner_cluster::routing::context::Context;
+use reckoner_runtime::net::Peer;
 
-use super::admin::health;
-use super::admin::metrics;
 use super::admin::survey::Surveys;
-use crate::base::net::Peer;
-use crate::contract::calls::Call;
-use crate::gate::check::Gate;
+use super::admin::{health, metrics};
+use crate::access::check::Gate;
 use crate::http::problem::Problem;
-use crate::routing::context::Context;
+use crate::schema::calls::Call;
 
 /// Prometheus' text form.
 const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -57,7 +56,7 @@ async fn ready(
     headers: HeaderMap,
 ) -> (StatusCode, String) {
     let is_told = headers.contains_key(header::AUTHORIZATION) && check_reader(&gate, &peer, &headers).await.is_ok();
-    let findings = gate.context.findings();
+    let findings = health::findings(&gate.context);
     let lines: String = findings.iter().filter(|_| is_told).map(|finding| format!("{finding}\n")).collect();
     match health::is_ready(&findings) {
         true => (StatusCode::OK, format!("ready\n{lines}")),

@@ -7,7 +7,12 @@ use std::time::Duration;
 use axum::middleware::from_fn_with_state;
 use futures::StreamExt as _;
 use parking_lot::Mutex;
+use reckoner_cluster::peers::calls::MESSAGE_LIMITS;
+use reckoner_cluster::routing::context::Context;
 use reckoner_raft::service::PeerService;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::internal::rpc as node_rpc;
+use reckoner_runtime::net::{CONNECTION_WINDOW_BYTES, KEEPALIVE, Listener, STREAM_WINDOW_BYTES};
 use reckoner_sdk::grpc::service::LocalServices;
 use reckoner_sdk::proto::{self, rpc};
 use reckoner_sdk::task;
@@ -17,32 +22,16 @@ use tonic::service::Routes;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
-use super::admin::access;
-use super::admin::cluster;
-use super::admin::health;
-use super::admin::internal;
-use super::customers::documents;
-use super::customers::grants;
-use super::customers::profiles;
-use super::customers::{migration, offboarding};
+use super::admin::{access, cluster, health, internal};
+use super::customers::{documents, grants, migration, offboarding, profiles};
 use super::guard::{self, Guard, Hosts};
-use super::invoicing::bills;
-use super::invoicing::invoices;
-use super::invoicing::numbers;
+use super::invoicing::{bills, invoices, numbers};
 use super::metering::{authorizations, costs, usage};
-use super::pages;
-use super::receivables::collection;
-use super::receivables::events;
-use super::receivables::payments;
-use super::reports;
-use crate::base::error::ApiError;
-use crate::base::internal::rpc as node_rpc;
-use crate::base::net::{CONNECTION_WINDOW_BYTES, KEEPALIVE, Listener, STREAM_WINDOW_BYTES};
-use crate::gate::check::Gate;
-use crate::gate::grpc;
+use super::receivables::{collection, events, payments};
+use super::{pages, reports};
+use crate::access::check::Gate;
+use crate::access::grpc;
 use crate::http::{console, router};
-use crate::peers::calls::MESSAGE_LIMITS;
-use crate::routing::context::Context;
 
 /// Calls at once on a connection; a client that wants more opens another.
 const STREAMS_MAX: u32 = 1_024;
@@ -140,7 +129,7 @@ pub fn serve(context: &Arc<Context>, listener: Listener) -> Server {
 /// Serving while the node has all it should have and is not stopping.
 async fn tell_health(context: Arc<Context>, reporter: HealthReporter, close: CancellationToken) {
     while !close.is_cancelled() {
-        let ready = health::is_ready(&context.findings());
+        let ready = health::is_ready(&health::findings(&context));
         let status = if ready { ServingStatus::Serving } else { ServingStatus::NotServing };
         reporter.set_service_status("", status).await;
         // Either way it is time to look again, or over.

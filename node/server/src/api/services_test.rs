@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use reckoner_cluster::peers::channel::as_member;
 use reckoner_sdk::grpc::stub::Stub;
 use reckoner_sdk::trust::credentials::Credentials;
 use tonic::{Code, Request};
 
 use super::strangers_test::{channel, cluster};
-use crate::contract::calls::CALLS;
 use crate::local::secret;
-use crate::peers::channel::as_member;
+use crate::schema::calls::CALLS;
 
 /// The status with which a call starts to answer an empty message.
 async fn code_of(stub: &Stub, path: &'static str) -> Code {
@@ -28,8 +28,8 @@ async fn every_call_has_a_handler() {
         as_member(channel(&cluster, Credentials::Node(secret())), cluster.node(1).unwrap().context().cluster, 1);
 
     let mut calls: Vec<(&Stub, &'static str)> = CALLS.iter().map(|call| (&administrator, call.path.as_str())).collect();
-    let (service, _) = crate::base::internal::rpc::internal::HELLO.path.rsplit_once('/').unwrap();
-    for line in include_str!("../../proto/internal.proto").lines() {
+    let (service, _) = reckoner_runtime::internal::rpc::internal::HELLO.path.rsplit_once('/').unwrap();
+    for line in include_str!("../../../runtime/proto/internal.proto").lines() {
         if let Some((name, _)) = line.trim().strip_prefix("rpc ").and_then(|rest| rest.split_once('(')) {
             calls.push((&member, format!("{service}/{name}").leak()));
         }

@@ -3,26 +3,26 @@
 
 use std::time::Duration;
 
+use reckoner_cluster::metadata::command as meta;
+use reckoner_cluster::peers::channel::as_member;
+use reckoner_cluster::replica::shard::outcomes_of;
+use reckoner_core::base::id::{AccountId, CatalogueName, ShardId, Slot};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::placement::{SLOTS, SlotRange, slot_of};
 use reckoner_raft::machine::Position;
+use reckoner_runtime::internal::rpc::internal;
+use reckoner_runtime::internal::{ExecuteRequest, HelloRequest, ProposeRequest, StageBlobRequest};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::grpc::stub::Stub;
 use reckoner_sdk::trust::credentials::Credentials;
 use reckoner_sdk::trust::secret::Secret;
-use reckoner_shard::base::id::{AccountId, CatalogueName, ShardId, Slot};
-use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::machine::command::{BilledRoot, Command, CommandOutcome};
 use reckoner_shard::machine::encoding::codec::encode_commands;
-use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tonic::Code;
 
-use crate::base::internal::rpc::internal;
-use crate::base::internal::{ExecuteRequest, HelloRequest, ProposeRequest, StageBlobRequest};
 use crate::local::{LocalCluster, LocalConfig, secret};
-use crate::peers::channel::as_member;
-use crate::replica::shard::outcomes_of;
-use crate::tables::command as meta;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -225,6 +225,6 @@ async fn no_call_between_nodes_stops_one() {
     let shard = cluster.node(1).unwrap().context().shards.get(ShardId(1)).unwrap();
     let (outcomes, position) = shard.command(&[Command::Tick]).await.unwrap();
     assert!(matches!(outcomes[..], [CommandOutcome::Done(_)]) && position > Position::default(), "{outcomes:?}");
-    assert_eq!(shard.view(None).await.unwrap().view.machine, reckoner_shard::base::rules::MACHINE_VERSION);
+    assert_eq!(shard.view(None).await.unwrap().view.machine, reckoner_core::base::rules::MACHINE_VERSION);
     cluster.stop().await;
 }

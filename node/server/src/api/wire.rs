@@ -2,17 +2,16 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::replica::actor::Read;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::shard_client::{self, Freshness};
+use reckoner_core::base::id::{AccountId, GroupName, ShardId};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::content::ContentId;
+use reckoner_core::placement::slot_of;
 use reckoner_raft::machine::Position;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto;
-use reckoner_shard::base::id::{AccountId, GroupName, ShardId};
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::machine::invoicing::contents::ContentId;
-use reckoner_shard::placement::slot_of;
-
-use crate::base::error::ApiError;
-use crate::replica::actor::Read;
-use crate::routing::context::Context;
-use crate::routing::shard_client::{self, Freshness};
 
 /// Rows of a page, unless the caller asks for fewer; and at most.
 const PAGE_DEFAULT: u32 = 1_000;
@@ -47,7 +46,7 @@ pub fn cycle_in(value: &str) -> Result<Option<CycleId>, ApiError> {
     if value.is_empty() {
         return Ok(None);
     }
-    value.parse().map(Some).map_err(|error: reckoner_shard::base::id::BadId| ApiError::invalid(error.to_string()))
+    value.parse().map(Some).map_err(|error: reckoner_core::base::id::BadId| ApiError::invalid(error.to_string()))
 }
 
 /// A cycle that has to be named.

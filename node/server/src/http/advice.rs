@@ -98,7 +98,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::contract::calls::CALLS;
+    use crate::schema::calls::CALLS;
 
     #[test]
     fn commands_become_routes_and_flags_become_fields() {

@@ -7,20 +7,20 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
 use prost::Message as _;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::usage::segment::BATCH_RECORDS_MAX;
 use reckoner_intake::event_parts;
 use reckoner_intake::events::Events;
 use reckoner_sdk::batch::buffer::RecordBuffer;
 use reckoner_sdk::proto::AuthorizeRequest;
-use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
 
 use super::problem::Problem;
 use super::{body, cloud_events};
-use crate::contract::calls::Call;
-use crate::contract::json_in::Faults;
-use crate::contract::json_writer;
-use crate::gate::authorization;
-use crate::gate::caller::Caller;
-use crate::routing::context::Context;
+use crate::access::authorization;
+use crate::access::caller::Caller;
+use crate::schema::calls::Call;
+use crate::schema::json_in::Faults;
+use crate::schema::json_writer;
 
 const BYTES_MAX: usize = 256 << 10;
 

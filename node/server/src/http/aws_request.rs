@@ -1,8 +1,8 @@
 //! Parses the request of `BatchMeterUsage`. Every field is read or rejected by name, so none can hide a quantity.
 
 use axum::http::StatusCode;
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::usage::segment::PROPERTIES_BYTES_MAX;
+use reckoner_core::base::money::Quantity;
+use reckoner_core::usage::segment::PROPERTIES_BYTES_MAX;
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};

@@ -10,11 +10,11 @@ use flate2::Compression;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::Position;
-use reckoner_shard::base::refusal::{Reason, Refusal};
 
 use super::problem::Problem;
-use crate::base::error::ApiError;
 
 pub const JSON: &str = "application/json";
 pub const JSON_LINES: &str = "application/x-ndjson";

@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::http::request::Parts;
 use axum::response::Response;
 use prost_reflect::{DynamicMessage, Value};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::task;
 use serde_json::json;
 use tokio::sync::{Semaphore, mpsc};
@@ -16,12 +17,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::problem::Problem;
 use super::transcode::{event, event_stream};
 use super::{body, forward};
-use crate::base::error::ApiError;
-use crate::contract::calls::Call;
-use crate::contract::json_in::Faults;
-use crate::contract::json_out;
-use crate::gate::caller::{CALLER_WATCHES_MAX, Caller};
-use crate::gate::check::Gate;
+use crate::access::caller::{CALLER_WATCHES_MAX, Caller};
+use crate::access::check::Gate;
+use crate::schema::calls::Call;
+use crate::schema::json_in::Faults;
+use crate::schema::json_out;
 
 /// Each topic: its word, its call, and the field that stands behind the colon.
 const TOPICS: [(&str, &str, Option<&str>); 5] = [

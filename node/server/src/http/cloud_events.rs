@@ -5,12 +5,12 @@ use std::borrow::Cow;
 use axum::http::HeaderMap;
 use axum::http::request::Parts;
 use percent_encoding::percent_decode;
+use reckoner_cluster::routing::rows;
 use reckoner_intake::cloud_events::{Data, Event, batched, structured};
+use reckoner_runtime::error::ApiError;
 
 use super::body::{self, JSON, header_of};
 use super::problem::Problem;
-use crate::base::error::ApiError;
-use crate::routing::rows;
 
 const STRUCTURED: &str = "application/cloudevents+json";
 const BATCH: &str = "application/cloudevents-batch+json";

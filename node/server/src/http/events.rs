@@ -5,19 +5,19 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::response::Response;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::usage::properties;
+use reckoner_core::usage::segment::{BATCH_RECORDS_MAX, PROPERTIES_BYTES_MAX};
 use reckoner_intake::event_parts::{self, METERS_MAX};
 use reckoner_intake::events::Events;
 use reckoner_intake::records::Records as _;
 use reckoner_sdk::batch::buffer::RecordBuffer;
-use reckoner_shard::usage::segment::{BATCH_RECORDS_MAX, PROPERTIES_BYTES_MAX};
 
 use super::problem::Problem;
 use super::verdicts::{BYTES_MAX, Options};
 use super::{body, cloud_events};
-use crate::gate::caller::Caller;
-use crate::gate::usage;
-use crate::routing::context::Context;
-use crate::routing::usage::properties;
+use crate::access::caller::Caller;
+use crate::access::usage;
 
 /// Counts the events of a request.
 pub async fn push(context: &Arc<Context>, caller: &Caller, parts: &Parts, body: Body) -> Result<Response, Problem> {

@@ -8,6 +8,9 @@ use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use prost::Message as _;
 use prost_reflect::DynamicMessage;
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::routing::context::Context;
+use reckoner_runtime::error::UNAVAILABLE_RETRY;
 use reckoner_sdk::client::MESSAGE_BYTES_MAX;
 use reckoner_sdk::error::Error;
 use tokio::time::{Instant, sleep};
@@ -15,12 +18,9 @@ use tonic::codegen::BoxStream;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Status};
 
-use crate::base::error::UNAVAILABLE_RETRY;
-use crate::contract::calls::Call;
-use crate::gate::caller::{AUDIT_RECORD_KEY, Caller, ON_BEHALF_KEY};
-use crate::gate::results;
-use crate::peers::calls;
-use crate::routing::context::Context;
+use crate::access::caller::{AUDIT_RECORD_KEY, Caller, ON_BEHALF_KEY};
+use crate::access::results;
+use crate::schema::calls::Call;
 
 /// So long a call is tried again: an election. Every call of the contract is safe to repeat.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -7,19 +7,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message as _;
 use prost_reflect::DynamicMessage;
+use reckoner_cluster::metadata::access_rows::{Change, ReplyRow};
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::Form;
-use reckoner_shard::base::refusal::{Reason, Refusal};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
 use super::problem::Problem;
-use crate::base::error::ApiError;
-use crate::contract::calls::Call;
-use crate::contract::fields;
-use crate::gate::audit;
-use crate::gate::caller::{self, Caller};
-use crate::peers::calls;
-use crate::routing::context::Context;
-use crate::tables::access_rows::{Change, ReplyRow};
+use crate::access::audit;
+use crate::access::caller::{self, Caller};
+use crate::schema::calls::Call;
+use crate::schema::fields;
 
 pub const HEADER: &str = "idempotency-key";
 

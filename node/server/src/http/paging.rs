@@ -5,9 +5,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::contract::calls::{Call, Route};
-use crate::contract::json_in::Faults;
-use crate::contract::lists;
+use crate::schema::calls::{Call, Route};
+use crate::schema::json_in::Faults;
+use crate::schema::lists;
 
 /// Tells our tokens from the call's own.
 const PREFIX: &str = "page_";

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use reckoner_shard::base::refusal::Refusal;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_runtime::error::ApiError;
 use serde_json::{Value, json};
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
 use super::advice;
-use crate::base::error::ApiError;
-use crate::contract::json_in::{Fault, Faults};
+use crate::schema::json_in::{Fault, Faults};
 
 /// What went wrong, for a caller of HTTP.
 #[derive(Clone, Debug)]

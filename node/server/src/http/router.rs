@@ -11,6 +11,9 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
 use futures::future::BoxFuture;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::logging;
+use reckoner_runtime::net::Peer;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tracing::Instrument as _;
@@ -19,13 +22,10 @@ use super::accept::bill_format;
 use super::body::{self, JSON};
 use super::problem::Problem;
 use super::{authorizations, aws_marketplace, changes, events, sign_in, transcode, usage};
-use crate::base::error::ApiError;
-use crate::base::logging;
-use crate::base::net::Peer;
-use crate::contract::calls::{CALLS, Call, Route};
-use crate::contract::openapi;
-use crate::gate::caller::Caller;
-use crate::gate::check::Gate;
+use crate::access::caller::Caller;
+use crate::access::check::Gate;
+use crate::schema::calls::{CALLS, Call, Route};
+use crate::schema::openapi;
 
 /// What answers a path.
 #[derive(Clone, Copy)]

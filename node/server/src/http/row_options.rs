@@ -1,9 +1,9 @@
 //! The query parameters of `POST /v1/usage` that match the options of `reckoner usage push`.
 
+use reckoner_core::base::time::Timestamp;
 use reckoner_files::rows::options::ReadOptions;
 use reckoner_files::table::options::{encoding_named, separator_named};
 use reckoner_files::table::times::zone_named;
-use reckoner_shard::base::time::Timestamp;
 
 pub const NAMES: [&str; 13] = [
     "column",

@@ -10,14 +10,14 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use axum::routing::{get, post};
 use axum::{Extension, Router};
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::net::Peer;
 use serde_json::{Value, json};
 
 use super::body::{self, JSON};
 use super::problem::Problem;
-use crate::base::error::ApiError;
-use crate::base::net::Peer;
-use crate::gate::check::Gate;
-use crate::gate::sign_in::TokenRequest;
+use crate::access::check::Gate;
+use crate::access::sign_in::TokenRequest;
 
 /// Codes and refresh tokens have a few kilobytes at most.
 const REQUEST_BYTES_MAX: usize = 32 << 10;

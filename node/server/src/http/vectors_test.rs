@@ -1,14 +1,14 @@
 //! `client/vectors` as the node and the Rust client see them; the Python package reads the same file.
 
+use reckoner_core::base::money::Quantity;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::Timestamp;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::error::{Error, reason_of};
 use reckoner_sdk::trust::token::TokenText;
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::base::refusal::Refusal;
-use reckoner_shard::base::time::Timestamp;
 use serde_json::{Value, json};
 
 use super::problem::Problem;
-use crate::base::error::ApiError;
 
 #[test]
 fn rust_does_what_the_vectors_say() {

@@ -7,17 +7,17 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
+use reckoner_cluster::routing::usage::intake::IntakeResult;
+use reckoner_core::usage::verdict::Verdict;
 use reckoner_intake::unpriced::UnpricedKind;
 use reckoner_sdk::proto::Position;
-use reckoner_shard::machine::command::Verdict;
 use serde::Serialize;
 
 use super::advice;
 use super::body::{self, JSON};
 use super::problem::Problem;
 use super::row_options::{self, RowOptions};
-use crate::contract::json_in::Faults;
-use crate::routing::usage::intake::IntakeResult;
+use crate::schema::json_in::Faults;
 
 /// Bytes of usage in one call, unpacked.
 pub const BYTES_MAX: usize = 4 << 20;

@@ -8,20 +8,19 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use reckoner_cluster::metadata::command::{Command, NodeState, Recover, encode};
+use reckoner_cluster::metadata::group::GROUP;
+use reckoner_cluster::metadata::state::MetaState;
+use reckoner_cluster::replica::actor::restored;
+use reckoner_core::base::rules::MACHINE_VERSION;
 use reckoner_raft::offline::{self, StoredReplica};
 use reckoner_raft::store::engine::EngineJournal;
 use reckoner_raft::store::generation::SledSnapshots;
 use reckoner_raft::store::journal::Journal as _;
 use reckoner_raft::types::{GroupId, NodeId};
-use reckoner_shard::base::rules::MACHINE_VERSION;
+use reckoner_runtime::clock::{Clock as _, SystemClock};
+use reckoner_runtime::datadir::{DataDir, DataDirError, Identity, RECOVERY};
 use serde::Serialize;
-
-use crate::base::clock::{Clock as _, SystemClock};
-use crate::base::datadir::{DataDir, DataDirError, Identity, RECOVERY};
-use crate::replica::actor::restored;
-use crate::tables::command::{Command, NodeState, Recover, encode};
-use crate::tables::group::GROUP;
-use crate::tables::state::MetaState;
 
 /// What one node holds of its cluster.
 #[derive(Clone, Debug, Serialize)]

@@ -6,6 +6,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use reckoner_cluster::metadata::group::GROUP;
+use reckoner_cluster::metadata::state::MetaState;
+use reckoner_cluster::store::bills::{BillStore as _, DiskBills};
+use reckoner_cluster::store::blobs::{BlobStore as _, SledBlobs};
+use reckoner_cluster::store::database::DiskAccess;
+use reckoner_core::base::time::{SECOND, Timestamp};
 use reckoner_files::backup::check::{Backup, ImageSummary};
 use reckoner_files::backup::layout::BackupReader;
 use reckoner_raft::formats::Formats;
@@ -15,17 +21,10 @@ use reckoner_raft::store::engine::EngineJournal;
 use reckoner_raft::store::generation::SledSnapshots;
 use reckoner_raft::store::journal::Journal;
 use reckoner_raft::types::{GroupId, NodeId};
+use reckoner_runtime::clock::{Clock as _, SystemClock};
+use reckoner_runtime::datadir::{DataDir, DataDirError, Identity};
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::time::{SECOND, Timestamp};
 use serde::Serialize;
-
-use crate::base::clock::{Clock as _, SystemClock};
-use crate::base::datadir::{DataDir, DataDirError, Identity};
-use crate::store::bills::{BillStore as _, DiskBills};
-use crate::store::blobs::{BlobStore as _, SledBlobs};
-use crate::store::database::DiskAccess;
-use crate::tables::group::GROUP;
-use crate::tables::state::MetaState;
 
 /// Where the meta group of a restored cluster begins: behind nothing.
 const META_BEGINS: Position = Position { index: 1, term: 1 };
@@ -188,7 +187,6 @@ fn fill(
 const PUT_BYTES: usize = 8 << 20;
 
 /// Refuses a directory that holds anything, and says so when another process has it.
-#[doc(hidden)]
 pub fn check_empty(path: &Path) -> Result<(), RestoreError> {
     let failed = |source| RestoreError::Io { path: path.to_owned(), source };
     let mut names = match std::fs::read_dir(path) {

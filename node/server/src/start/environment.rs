@@ -5,6 +5,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
+use reckoner_cluster::peers::channel::connector;
+use reckoner_cluster::store::bills::{BillStore, DiskBills};
+use reckoner_cluster::store::blobs::{BlobStore, SledBlobs};
+use reckoner_cluster::store::database::DiskAccess;
+use reckoner_cluster::store::probe::{SmallRead, read_folder};
+use reckoner_cluster::store::usage_archive::ArchiveConnector;
+use reckoner_core::base::rules::MACHINE_VERSION;
 use reckoner_raft::formats::Formats;
 use reckoner_raft::machine::{BlockingWorkers, Workers};
 use reckoner_raft::net::peer::GrpcTransport;
@@ -16,23 +23,15 @@ use reckoner_raft::store::generation::SledSnapshots;
 use reckoner_raft::store::journal::{Fatal, Journal};
 use reckoner_raft::store::snapshot::SnapshotStore;
 use reckoner_raft::timings::Limits;
+use reckoner_runtime::clock::{Clock, SystemClock};
+use reckoner_runtime::datadir::{DataDir, DataDirError};
+use reckoner_runtime::fatal_error::FatalError;
+use reckoner_runtime::injected_bug::InjectedBug;
+use reckoner_runtime::net::Listener;
+use reckoner_runtime::test_clock::TestClock;
+use reckoner_runtime::workers::ThreadWorkers;
 use reckoner_sdk::routes::Connector;
 use reckoner_sdk::trust::secret::Secret;
-use reckoner_shard::base::rules::MACHINE_VERSION;
-
-use crate::base::clock::{Clock, SystemClock};
-use crate::base::datadir::{DataDir, DataDirError};
-use crate::base::fatal_error::FatalError;
-use crate::base::injected_bug::InjectedBug;
-use crate::base::net::Listener;
-use crate::base::test_clock::TestClock;
-use crate::base::workers::ThreadWorkers;
-use crate::peers::channel::connector;
-use crate::store::bills::{BillStore, DiskBills};
-use crate::store::blobs::{BlobStore, SledBlobs};
-use crate::store::database::DiskAccess;
-use crate::store::probe::{SmallRead, read_folder};
-use crate::store::usage_archive::ArchiveConnector;
 
 /// The folder of snapshots, which also says which groups were here.
 const SNAPSHOTS: &str = "snapshots";
@@ -55,14 +54,11 @@ pub struct Environment {
     pub small_reads: Vec<(&'static str, SmallRead)>,
     pub clock: Arc<dyn Clock>,
     /// The same clock, if this is a test node.
-    #[doc(hidden)]
     pub test_clock: Option<Arc<TestClock>>,
     /// Never in service: this node stamps by its own clock, whatever those of the others say.
     pub trusts_own_clock: bool,
-    #[doc(hidden)]
     pub injected_bug: Option<InjectedBug>,
     /// Replaces the folders and buckets of the usage archive.
-    #[doc(hidden)]
     pub archive_connector: Option<ArchiveConnector>,
     /// The newest version of the shards' machine that is supported; another than this code's only where a test
     /// pretends.

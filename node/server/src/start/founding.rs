@@ -6,15 +6,14 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use reckoner_cluster::routing::identity_check::Fenced;
+use reckoner_runtime::config::{Config, Member};
+use reckoner_runtime::internal::HelloRequest;
+use reckoner_runtime::internal::rpc::internal;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::trust::credentials::Credentials;
 use reckoner_sdk::trust::secret::Secret;
 use tokio::time::{sleep, timeout};
-
-use crate::base::config::{Config, Member};
-use crate::base::internal::HelloRequest;
-use crate::base::internal::rpc::internal;
-use crate::routing::identity_check::Fenced;
 
 const ASK_INTERVAL: Duration = Duration::from_millis(200);
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);

@@ -8,6 +8,15 @@ use bytes::Bytes;
 use futures::channel::mpsc as connections;
 use futures::future::join_all;
 use futures::{SinkExt as _, StreamExt as _};
+use reckoner_cluster::peers::calls::MESSAGE_LIMITS;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_runtime::config::{Config, Member, SHARDS, SHARDS_MAX};
+use reckoner_runtime::datadir::{DataDir, DataDirError, Identity};
+use reckoner_runtime::error::{ApiError, UNAVAILABLE_RETRY};
+use reckoner_runtime::internal::rpc::internal;
+use reckoner_runtime::internal::{HelloRequest, JoinRequest};
+use reckoner_runtime::net::{Listener, Peer};
+use reckoner_runtime::tls::Proof;
 use reckoner_sdk::client::{Client, ClientConfig};
 use reckoner_sdk::error::{Error, NO_CLUSTER};
 use reckoner_sdk::proto::rpc::founding::{self, Founding};
@@ -15,7 +24,6 @@ use reckoner_sdk::proto::{InitReply, InitRequest};
 use reckoner_sdk::routes::Connector;
 use reckoner_sdk::task;
 use reckoner_sdk::trust::credentials::OTHER_AUTHORITY;
-use reckoner_shard::base::refusal::{Reason, Refusal};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -23,14 +31,6 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 
 use crate::api::guard::{self, Guard, Hosts};
-use crate::base::config::{Config, Member, SHARDS, SHARDS_MAX};
-use crate::base::datadir::{DataDir, DataDirError, Identity};
-use crate::base::error::{ApiError, UNAVAILABLE_RETRY};
-use crate::base::internal::rpc::internal;
-use crate::base::internal::{HelloRequest, JoinRequest};
-use crate::base::net::{Listener, Peer};
-use crate::base::tls::Proof;
-use crate::peers::calls::MESSAGE_LIMITS;
 
 /// Between two rounds of asking.
 const ASK_INTERVAL: Duration = Duration::from_millis(300);

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use reckoner_shard::base::time::SECOND;
-
-use crate::base::clock::Clock as _;
-use crate::base::config::{BadSetting, Config};
-use crate::base::test_clock::TestClock;
-use crate::outside::sandbox::{self, Faults, Sandbox, SandboxArguments};
+use reckoner_core::base::time::SECOND;
+use reckoner_integrations::sandbox::{self, Faults, Sandbox, SandboxArguments};
+use reckoner_runtime::clock::Clock as _;
+use reckoner_runtime::config::{BadSetting, Config};
+use reckoner_runtime::test_clock::TestClock;
 
 /// Starts a sandbox and makes it the payment provider, unless the settings name one.
 pub(crate) async fn start_sandbox(config: &mut Config, clock: Arc<TestClock>) -> Result<Option<Sandbox>, BadSetting> {

@@ -2,20 +2,22 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::id::{AccountId, NAME_BYTES_MAX, Slot};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::slot_of;
+use reckoner_core::usage::id_runs::IdFindings;
+use reckoner_core::usage::ids::key_of;
+use reckoner_core::usage::segment::Batch;
+use reckoner_core::usage::verdict::{SegmentVerdict, Verdict};
+
 use super::change::{HoldAction, HoldChange};
 use super::holds::{HOLDS_PER_SLOT_MAX, Hold, HoldTable, UnheldRecords};
 use super::screening::{BUCKET_LENGTH_MIN, is_member};
-use crate::base::id::{AccountId, NAME_BYTES_MAX, Slot};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::Timestamp;
-use crate::machine::command::{Done, Effect, SegmentVerdict, UsageNotes, Verdict};
+use crate::machine::command::{Done, Effect, UsageNotes};
 use crate::machine::metering::ingest::check_leaving;
 use crate::machine::state::{LiveSlot, State, unknown_root};
-use crate::placement::slot_of;
-use crate::usage::id_runs::IdFindings;
-use crate::usage::ids::key_of;
-use crate::usage::segment::Batch;
 
 /// The expired holds that a command removes, in addition to one for each new hold.
 const EXPIRED_PER_COMMAND: usize = 1_000;
@@ -70,7 +72,6 @@ impl State {
     }
 
     /// The records that were counted without enough of a hold since the previous call.
-    #[doc(hidden)]
     pub fn take_unheld_records(&mut self) -> UnheldRecords {
         std::mem::take(&mut self.unheld)
     }

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::id::{AccountId, ClauseId, ProducerId};
+use reckoner_core::base::time::{MINUTE, Timestamp};
+use reckoner_core::usage::series::Dimensions;
 use serde::{Deserialize, Serialize};
-
-use crate::base::id::{AccountId, ClauseId, ProducerId};
-use crate::base::time::{MINUTE, Timestamp};
-use crate::usage::series::Dimensions;
 
 pub const CALL_RECORDS_MAX: usize = 20;
 pub const TTL_SECONDS_DEFAULT: u32 = 60;

@@ -1,9 +1,9 @@
 //! The log command that stores the result of a round or releases a hold.
 
+use reckoner_core::base::id::{AccountId, ProducerId};
 use serde::{Deserialize, Serialize};
 
 use super::holds::Hold;
-use crate::base::id::{AccountId, ProducerId};
 
 /// From machine version 3 on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

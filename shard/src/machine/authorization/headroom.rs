@@ -3,16 +3,17 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::time::{Period, Timestamp};
+use reckoner_core::usage::day_log::{self, SideCell, day_number};
+use reckoner_core::usage::series::SeriesKey;
+
 use super::call::TIME_TOLERANCE;
 use super::pending::PendingUsage;
 use super::rater::{OpenCycle, Rater};
-use crate::base::hash::Hash;
-use crate::base::time::{Period, Timestamp};
 use crate::machine::invoicing::fold_source::{FoldCounter, FoldSource};
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{RootRow, SlotData, State, governing};
-use crate::usage::day_log::{self, SideCell, day_number};
-use crate::usage::series::SeriesKey;
 
 /// A round first tries to reserve this many times its own usage.
 const RESERVE_FACTOR: u32 = 64;

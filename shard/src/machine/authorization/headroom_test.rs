@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use proptest::prelude::RngExt as _;
 use proptest::test_runner::{RngAlgorithm, TestRng};
+use reckoner_core::base::time::{HOUR, SECOND};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::segment_writer::HeadMode;
+use reckoner_terms::document::ContractDocument;
 use serde_json::{Value, json};
 
 use super::call::{AuthorizationCall, Denial};
 use super::headroom::Headroom;
 use super::round::RoundResult;
-use crate::base::time::{HOUR, SECOND};
-use crate::contract::document::ContractDocument;
 use crate::machine::command::Command;
-use crate::machine::tests::test_shard::{Row, TestShard, account, document, rows, time};
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::segment_writer::HeadMode;
+use crate::machine::tests::support::test_shard::{Row, TestShard, account, document, rows, time};
 
 struct Leader {
     shard: TestShard,

@@ -4,15 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_core::base::id::{AccountId, MeterId, NAME_BYTES_MAX, ProducerId};
+use reckoner_core::base::sorted_map::SortedMap;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::pricing::limits::COUNTER_MAX;
+use reckoner_core::usage::ids::key_of;
+use reckoner_core::usage::series::Dimensions;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
-
-use crate::base::id::{AccountId, MeterId, NAME_BYTES_MAX, ProducerId};
-use crate::base::sorted_map::SortedMap;
-use crate::base::time::Timestamp;
-use crate::pricing::limits::COUNTER_MAX;
-use crate::usage::ids::key_of;
-use crate::usage::series::Dimensions;
 
 pub(super) const HOLDS_PER_SLOT_MAX: usize = 100_000;
 

@@ -13,7 +13,6 @@ pub mod round;
 pub mod screening;
 pub mod totals;
 pub mod wallet_balances;
-pub mod wallets;
 
 #[cfg(test)]
 mod headroom_test;

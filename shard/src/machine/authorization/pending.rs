@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::document::record::EachRecord;
+use reckoner_core::usage::series::SeriesKey;
+
 use super::call::TIME_TOLERANCE;
 use super::holds::{HeldCounter, HeldTotal, Hold};
-use crate::base::id::AccountId;
-use crate::base::refusal::Refusal;
-use crate::base::time::{CycleId, Timestamp};
 use crate::machine::invoicing::fold_source::{FoldCounter, FoldSource};
 use crate::machine::query::{Resolution, View};
 use crate::machine::state::SlotData;
-use crate::pricing::document_record::EachRecord;
-use crate::usage::series::SeriesKey;
 
 /// Usage that is not counted yet, by counter.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,14 +59,12 @@ impl HeldCounter {
 }
 
 impl View {
-    #[doc(hidden)]
     pub fn held_usage(&self, root: &AccountId, now: Timestamp) -> Result<PendingUsage, Refusal> {
         let data = self.slot_of_root(root)?;
         Ok(PendingUsage::held(data, data.root_number(root)?, now.max(self.stamp)))
     }
 
     /// A customer's holds, in no useful order.
-    #[doc(hidden)]
     pub fn usage_holds(&self, root: &AccountId, now: Timestamp) -> Result<impl Iterator<Item = &Hold>, Refusal> {
         let data = self.slot_of_root(root)?;
         let (customer, now) = (data.root_number(root)?, now.max(self.stamp));
@@ -73,7 +72,6 @@ impl View {
     }
 
     /// The cycles in which records can be authorized now. There are two for a few minutes around the end of a cycle.
-    #[doc(hidden)]
     pub fn authorizing_cycles(&self, root: &AccountId, now: Timestamp) -> Result<Vec<CycleId>, Refusal> {
         let cycles = self.cycles(root)?;
         let cycle_at = |offset: i64| cycles.calendar.cycle_at(Timestamp(now.0 + offset)).max(cycles.open);
@@ -86,7 +84,6 @@ impl View {
     }
 
     /// The sums that came late for a cycle that is being closed. Its source lacks them until its bills are issued.
-    #[doc(hidden)]
     pub fn late_while_closing(&self, source: &FoldSource) -> Result<Vec<FoldCounter>, Refusal> {
         let (root, catalogue) = (&source.hierarchy.root, &source.catalogue);
         let cycles = self.cycles(root)?;

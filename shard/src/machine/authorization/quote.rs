@@ -1,18 +1,18 @@
 //! Prices a subscription change: the standing of a cycle under its terms before and after the change.
 
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::Timestamp;
+use reckoner_rating::body::bill::{BillBody, Line, LineKind};
+use reckoner_rating::input::{FoldError, FoldInput};
+use reckoner_rating::invoicing::difference::further;
+use reckoner_rating::plans::advance_charges::advance_increase;
+use reckoner_terms::contract::Contract;
+
 use super::rater::Rater;
-use crate::base::id::{AccountId, Currency};
-use crate::base::money::Money;
-use crate::base::time::Timestamp;
-use crate::billing::body::bill::{BillBody, Line, LineKind};
-use crate::billing::input::{FoldError, FoldInput};
-use crate::billing::invoicing::difference::further;
-use crate::billing::plans::advance_charges::advance_increase;
-use crate::contract::terms::Contract;
 
 /// The price of a change, in the currency of its payer's bill.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Quote {
     pub due: Money,
     /// The increase of the charges for usage that is already counted.

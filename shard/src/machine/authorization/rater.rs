@@ -3,24 +3,25 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::wallets::Wallets;
-use crate::base::id::AccountId;
-use crate::base::money::{Money, Quantity};
-use crate::base::time::Timestamp;
-use crate::billing::body::bill::BillBody;
-use crate::billing::fold::ExpandedTerms;
-use crate::billing::fold_memory::FoldMemory;
-use crate::billing::input::{Counter, FoldError, FoldInput};
-use crate::billing::invoicing::difference::after;
-use crate::billing::plans::grants::Grant;
-use crate::billing::plans::plan_terms::User;
-use crate::billing::rating::days::counters_before;
-use crate::billing::standing::cap_totals::{CapTotal, FeeTotals, cap_totals};
-use crate::billing::standing::entitlements::{CurrentCap, CurrentEntitlements};
-use crate::billing::standing::merging::{merge_accounts, tolerance};
-use crate::contract::terms::{Clause, Contract, Mechanism};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::{Money, Quantity};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::pricing::catalogue::SkuIndex;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::fold::ExpandedTerms;
+use reckoner_rating::fold_memory::FoldMemory;
+use reckoner_rating::input::{Counter, FoldError, FoldInput};
+use reckoner_rating::invoicing::difference::after;
+use reckoner_rating::plans::grants::Grant;
+use reckoner_rating::plans::plan_terms::User;
+use reckoner_rating::standing::cap_totals::{CapTotal, FeeTotals, cap_totals};
+use reckoner_rating::standing::entitlements::{CurrentCap, CurrentEntitlements};
+use reckoner_rating::standing::merging::{merge_accounts, tolerance};
+use reckoner_rating::standing::wallets::Wallets;
+use reckoner_rating::usage::days::counters_before;
+use reckoner_terms::contract::{Clause, Contract, Mechanism};
+
 use crate::machine::invoicing::fold_source::{FoldCounter, FoldSource};
-use crate::pricing::catalogue::SkuIndex;
 
 /// Merging fewer counters than this saves nothing.
 pub const MERGED_COUNTERS_MIN: usize = 256;

@@ -2,6 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::pricing::document::record::with_size;
+use reckoner_core::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::input::FoldError;
+use reckoner_rating::standing::entitlements::{CurrentCap, CurrentEntitlements};
+use reckoner_terms::clauses::agreement::Agreements;
+
 use super::call::{AuthorizationCall, Denial, ExpectedRecord};
 use super::change::{HoldAction, HoldChange};
 use super::headroom::Headroom;
@@ -9,17 +20,7 @@ use super::holds::Hold;
 use super::pending::PendingUsage;
 use super::rater::{CycleStanding, MERGED_COUNTERS_MIN, OpenCycle, Rater};
 use super::screening::{EarlierRecord, ScreenedCall, ScreenedRecord, ScreenedRound};
-use crate::base::id::Slot;
-use crate::base::money::Money;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::Timestamp;
-use crate::billing::body::bill::BillBody;
-use crate::billing::input::FoldError;
-use crate::billing::standing::entitlements::{CurrentCap, CurrentEntitlements};
-use crate::contract::agreement::Agreements;
 use crate::machine::invoicing::fold_source::{FoldCounter, FoldSource};
-use crate::pricing::document_record::with_size;
-use crate::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
 
 /// Other accounts' usage can move this much of a shared amount to a cap, because shares are rounded.
 const SHARE_ROUNDING: Money = Money(1_000);

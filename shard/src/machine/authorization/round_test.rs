@@ -3,6 +3,10 @@
 use std::sync::Arc;
 
 use proptest::prelude::*;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::{SECOND, Timestamp};
+use reckoner_core::usage::segment_writer::{HeadMode, Writer};
+use reckoner_terms::document::ContractDocument;
 use serde_json::json;
 
 use super::call::{AuthorizationCall, Denial, ExpectedRecord};
@@ -10,14 +14,10 @@ use super::change::{HoldAction, HoldChange};
 use super::headroom::Headroom;
 use super::holds::{HOLDS_PER_SLOT_MAX, Hold, UnheldRecords};
 use super::round::{RoundResult, decide};
-use crate::base::refusal::Reason;
-use crate::base::time::{SECOND, Timestamp};
-use crate::contract::document::ContractDocument;
 use crate::machine::command::{Command, Done};
 use crate::machine::offboarding::request::{OffboardingAction, OffboardingRequest};
 use crate::machine::state::State;
-use crate::machine::tests::test_shard::{Row, TestShard, account, key, producer, rows};
-use crate::usage::segment_writer::{HeadMode, Writer};
+use crate::machine::tests::support::test_shard::{Row, TestShard, account, key, producer, rows};
 
 /// `acme` may use 100 bytes, and its account `a` 30.
 fn capped(ids_bytes_max: u64) -> TestShard {
@@ -71,7 +71,7 @@ impl TestShard {
         let mut screening = self.state.screen(root, (calls, headroom), now).unwrap();
         if !screening.search.probes.is_empty() {
             let (mut writer, sent) = (Writer::new(), Vec::from_iter(calls.iter().map(row_of)));
-            crate::machine::tests::test_shard::write(&mut writer, "acme", "gw", HeadMode::ById, &sent);
+            crate::machine::tests::support::test_shard::write(&mut writer, "acme", "gw", HeadMode::ById, &sent);
             screening.add_findings(&self.search(&writer.finish()));
         }
         let cycles = Vec::from_iter(view.authorizing_cycles(root, now).unwrap().into_iter().map(|cycle| {

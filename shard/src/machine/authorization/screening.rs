@@ -3,29 +3,30 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, MINUTE, SECOND, Timestamp};
+use reckoner_core::base::wide::power_of_ten;
+use reckoner_core::pricing::catalogue::{Catalogue, Meter, MeterError, counted_of};
+use reckoner_core::pricing::document::Aggregation;
+use reckoner_core::usage::counter::add;
+use reckoner_core::usage::id_runs::{IdFindings, IdProbe, run_key, second_of};
+use reckoner_core::usage::ids::{IdEntry, id_owner, producer_hash};
+use reckoner_core::usage::series::{definition_of, dimensions_hash, series_hash};
+use reckoner_ledger::day::Day;
+use reckoner_ledger::payer::PackedPayer;
+
 use super::call::{AuthorizationCall, Denial, ExpectedRecord, TIME_TOLERANCE};
 use super::headroom::{Headroom, RatingBasis};
 use super::holds::{HeldCounter, Hold};
 use super::pending::PendingUsage;
 use super::rater::OpenCycle;
-use crate::base::id::{AccountId, Slot};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, MINUTE, SECOND, Timestamp};
-use crate::base::wide::power_of_ten;
-use crate::books::day::Day;
-use crate::books::payer::PackedPayer;
 use crate::machine::metering::counting::{check_start, is_late};
+use crate::machine::metering::deduplication::sealing::IdSearch;
 use crate::machine::metering::record::content_hash;
-use crate::machine::metering::sealing::IdSearch;
 use crate::machine::metering::target::unknown_account;
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{LiveSlot, State, governing, newest};
-use crate::pricing::catalogue::{Catalogue, Meter, MeterError, counted_of};
-use crate::pricing::document::Aggregation;
-use crate::usage::counter::add;
-use crate::usage::id_runs::{IdFindings, IdProbe, run_key, second_of};
-use crate::usage::ids::{IdEntry, id_owner, producer_hash};
-use crate::usage::series::{definition_of, dimensions_hash, series_hash};
 
 /// The shortest bucket of any meter.
 pub(super) const BUCKET_LENGTH_MIN: i64 = 5 * MINUTE;
@@ -92,7 +93,6 @@ impl EarlierRecord {
 
 impl State {
     /// Screens some calls of one customer. Unless its `headroom` covers them, the round needs a view of the same state.
-    #[doc(hidden)]
     pub fn screen(
         &self,
         root: &AccountId,

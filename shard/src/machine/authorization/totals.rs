@@ -1,12 +1,13 @@
 //! The totals and balances of an open cycle, which need no line for each account.
 
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::wide::Rounding;
+use reckoner_core::pricing::rounding::RoundingRule;
+use reckoner_rating::input::{Counter, FoldError, FoldInput};
+use reckoner_rating::standing::merging::{bill_rounds_alike, is_order_irrelevant, rounds_alike, tolerance};
+
 use super::rater::{CycleStanding, Rater};
-use crate::base::id::{AccountId, Currency};
-use crate::base::money::Money;
-use crate::base::wide::Rounding;
-use crate::billing::input::{Counter, FoldError, FoldInput};
-use crate::billing::standing::merging::{bill_rounds_alike, is_order_irrelevant, rounds_alike, tolerance};
-use crate::pricing::rounding::RoundingRule;
 
 #[derive(Debug)]
 pub struct CycleTotals {

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::Timestamp;
+use reckoner_rating::standing::wallets::Wallets;
+use reckoner_terms::contract::Mechanism;
+
 use super::rater::Rater;
-use super::wallets::Wallets;
-use crate::base::money::Money;
-use crate::base::time::Timestamp;
-use crate::contract::terms::Mechanism;
 
 /// A credit, or a prepayment with its lots.
 #[derive(Debug)]

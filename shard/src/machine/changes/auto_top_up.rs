@@ -1,13 +1,14 @@
 //! Decides whether a prepayment is due for an automatic top-up.
 
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_ledger::action::{BooksCommand, PayerAction, SlotAction};
+use reckoner_rating::body::bill::BillBody;
+use reckoner_terms::changes::grant_request::GrantRequest;
+use reckoner_terms::changes::request::ChangeRequest;
+use reckoner_terms::contract::Mechanism;
+use reckoner_terms::holdings::split::SplitContract;
+
 use super::proposal::Proposal;
-use crate::base::refusal::{Reason, Refusal};
-use crate::billing::body::bill::BillBody;
-use crate::books::action::{BooksCommand, PayerAction, SlotAction};
-use crate::contract::changes::request::ChangeRequest;
-use crate::contract::grant_request::GrantRequest;
-use crate::contract::holdings::split::SplitContract;
-use crate::contract::terms::Mechanism;
 use crate::machine::authorization::rater::Rater;
 use crate::machine::command::Command;
 use crate::machine::invoicing::fold_source::FoldSource;
@@ -18,7 +19,6 @@ use crate::machine::state::Blobs;
 impl View {
     /// The command for a customer's next automatic top-up, if one is due. `source` is its current cycle, and
     /// `documents` are those of its open cycles.
-    #[doc(hidden)]
     pub fn top_up_command(
         &self,
         (source, documents): (&FoldSource, &[BillBody]),

@@ -1,20 +1,13 @@
 //! Creates a customer with one account from its hierarchy document, in one step.
 
-use crate::account::directory::ALWAYS;
-use crate::account::document::HierarchyDocument;
-use crate::base::refusal::{Reason, Refusal};
+use reckoner_core::account::directory::ALWAYS;
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::placement::slot_of;
+
 use crate::machine::command::{DOCUMENT_BYTES_MAX, Done};
 use crate::machine::customers::hierarchies::{is_done, read_document, refuse_problems};
 use crate::machine::state::State;
-use crate::placement::slot_of;
-
-impl HierarchyDocument {
-    /// Whether it describes a whole customer whose only account is its root. All of that is stored in one slot.
-    #[doc(hidden)]
-    pub fn has_only_root(&self) -> bool {
-        !self.partial && self.accounts.is_empty() && self.payers.iter().all(|payer| *payer == self.root)
-    }
-}
 
 impl State {
     pub(in crate::machine) fn create_customer(

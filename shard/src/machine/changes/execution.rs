@@ -2,22 +2,23 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::base::work::{APPLY_STEPS_MAX, Work};
+use reckoner_core::placement::slot_of;
+use reckoner_ledger::notify::event::EventKind;
+use reckoner_ledger::payer::Purchase;
+use reckoner_terms::changes::grant_request::{Benefit, GrantRequest};
+use reckoner_terms::changes::request::{ChangeRequest, CustomerChange, SubscriptionRequest};
+use reckoner_terms::document::{ChangeDocument, SubscriptionDocument};
+
 use super::revision::{Reviser, Revision, newest_catalogue};
 use super::subscription_events::SubscriptionCall;
-use crate::base::id::{AccountId, Currency};
-use crate::base::refusal::Refusal;
-use crate::base::time::CycleId;
-use crate::base::work::{APPLY_STEPS_MAX, Work};
-use crate::books::notify::event::EventKind;
-use crate::books::payer::Purchase;
-use crate::contract::changes::request::{ChangeRequest, CustomerChange, SubscriptionRequest};
-use crate::contract::document::{ChangeDocument, SubscriptionDocument};
-use crate::contract::grant_request::{Benefit, GrantRequest};
 use crate::machine::command::{Done, Effect};
 use crate::machine::customers::catalogues::check_not_pending;
 use crate::machine::invoicing::contents::emit;
 use crate::machine::state::{ContractVersion, State};
-use crate::placement::slot_of;
 
 impl State {
     pub(in crate::machine) fn change_customer(

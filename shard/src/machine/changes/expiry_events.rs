@@ -6,17 +6,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::base::id::AccountId;
-use crate::base::money::Money;
-use crate::base::refusal::Refusal;
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, CycleOrDay, DAY, Timestamp};
-use crate::base::wide::Rounding;
-use crate::billing::input::FoldError;
-use crate::books::action::SlotAction;
-use crate::books::day::Day;
-use crate::books::notify::event::{EventKind, ExpiryEvent};
-use crate::contract::document::ClauseDocument;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, CycleOrDay, DAY, Timestamp};
+use reckoner_core::base::wide::Rounding;
+use reckoner_ledger::action::SlotAction;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::notify::event::{EventKind, ExpiryEvent};
+use reckoner_rating::input::FoldError;
+use reckoner_terms::document::ClauseDocument;
+
 use crate::machine::authorization::rater::Rater;
 use crate::machine::command::Done;
 use crate::machine::customers::amendment::needs_upgrade;

@@ -1,19 +1,19 @@
 //! Turns the months of a credit or a coupon into the dates of its clause.
 
-use crate::account::tree::Hierarchy;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::Rules;
-use crate::base::time::{CycleId, CycleOrDay, DAY, Timestamp};
-use crate::billing::plans::paid_months::PaidFees;
-use crate::billing::plans::plan_terms::expand;
-use crate::contract::document::ClauseDocument;
-use crate::contract::grant_request::{Benefit, ClauseGrant};
-use crate::contract::grants::DurationDocument;
-use crate::contract::holdings::entries::Holdings;
-use crate::contract::holdings::split::SplitContract;
-use crate::contract::terms::Contract;
-use crate::pricing::anchor::Anchor;
-use crate::pricing::catalogue::Catalogue;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::Rules;
+use reckoner_core::base::time::{CycleId, CycleOrDay, DAY, Timestamp};
+use reckoner_core::pricing::anchor::Anchor;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::plans::paid_months::PaidFees;
+use reckoner_rating::plans::plan_terms::expand;
+use reckoner_terms::changes::grant_request::{Benefit, ClauseGrant};
+use reckoner_terms::changes::grants::DurationDocument;
+use reckoner_terms::contract::Contract;
+use reckoner_terms::document::ClauseDocument;
+use reckoner_terms::holdings::entries::Holdings;
+use reckoner_terms::holdings::split::SplitContract;
 
 /// The `effective` and the `until` of a clause.
 type Dates = (CycleId, CycleOrDay);

@@ -1,19 +1,20 @@
 //! Credits, coupons and top-ups that calls add to a contract. Bytes cost a cent.
 
-use crate::base::money::Money;
-use crate::base::refusal::Reason;
-use crate::base::time::{MINUTE, Timestamp};
-use crate::contract::balance::BalanceKind;
-use crate::contract::changes::request::ChangeRequest;
-use crate::contract::document_clause::CreditStage;
-use crate::contract::grant_request::{Benefit, ClauseGrant, GrantRequest};
-use crate::contract::grants::AutoTopUpDocument;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::{MINUTE, Timestamp};
+use reckoner_core::placement::slot_of;
+use reckoner_terms::balance::BalanceKind;
+use reckoner_terms::changes::grant_request::{Benefit, ClauseGrant, GrantRequest};
+use reckoner_terms::changes::grants::AutoTopUpDocument;
+use reckoner_terms::changes::request::ChangeRequest;
+use reckoner_terms::document::clause::CreditStage;
+
 use crate::machine::command::{Command, Done};
 use crate::machine::customers::amendment::NO_CONTRACT;
 use crate::machine::invoicing::billing_runs::UsageSelection;
-use crate::machine::tests::test_bill_store::{TestBillStore, money};
-use crate::machine::tests::test_shard::{TestShard, account, cycle, enrolment, time};
-use crate::placement::slot_of;
+use crate::machine::tests::support::test_bill_store::{TestBillStore, money};
+use crate::machine::tests::support::test_shard::{TestShard, account, cycle, enrolment, time};
 
 pub(super) const VAT: &str = r#"{"id":"vat","mechanism":"tax","rates":[{"name":"VAT","percent":"20"}]}"#;
 const PREPAID: &str = r#"{"id":"paid","mechanism":"prepayment","amount":"100","purchase":true}"#;

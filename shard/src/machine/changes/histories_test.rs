@@ -1,20 +1,20 @@
 //! Long and random histories of changes.
 
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_rating::invoicing::kind::Cause;
+use reckoner_terms::changes::grant_request::{Benefit, ClauseGrant, GrantRequest};
+use reckoner_terms::changes::request::ChangeRequest;
 use serde_json::json;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::grants_test::{VAT, credit, grant, top_up};
 use super::subscriptions_test::{cancel, change, request, start, with_plans};
-use crate::base::money::Money;
-use crate::base::refusal::Reason;
-use crate::base::time::{CycleId, DAY, Timestamp};
-use crate::billing::invoicing::kind::Cause;
-use crate::contract::changes::request::ChangeRequest;
-use crate::contract::grant_request::{Benefit, ClauseGrant, GrantRequest};
 use crate::machine::command::{Command, Done};
 use crate::machine::query::View;
-use crate::machine::tests::test_bill_store::{TestBillStore, money};
-use crate::machine::tests::test_shard::{account, cycle, time};
+use crate::machine::tests::support::test_bill_store::{TestBillStore, money};
+use crate::machine::tests::support::test_shard::{account, cycle, time};
 
 fn billed(store: &TestBillStore) -> i128 {
     store.bodies.values().map(|bill| bill.payable.0).sum()

@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::money::Money;
-use crate::base::time::{DAY, HOUR, Timestamp};
-use crate::billing::invoicing::kind::{Cause, Refund};
-use crate::contract::balance::BalanceKind;
-use crate::contract::changes::request::ChangeRequest;
-use crate::contract::grant_request::GrantRequest;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::{DAY, HOUR, Timestamp};
+use reckoner_rating::invoicing::kind::{Cause, Refund};
+use reckoner_terms::balance::BalanceKind;
+use reckoner_terms::changes::grant_request::GrantRequest;
+use reckoner_terms::changes::request::ChangeRequest;
+
 use crate::machine::invoicing::due::DueStep;
-use crate::machine::tests::extremes_draw::Draw;
-use crate::machine::tests::test_bill_store::TestBillStore;
-use crate::machine::tests::test_shard::{account, time};
+use crate::machine::tests::support::extremes_draw::Draw;
+use crate::machine::tests::support::test_bill_store::TestBillStore;
+use crate::machine::tests::support::test_shard::{account, time};
 
 const NEVER: Timestamp = Timestamp(i64::MAX);
 

@@ -3,29 +3,30 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::problem::Problem;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, Rules, supports};
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_core::base::work::{CHECK_STEPS_MAX, Work};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::payer::Purchase;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::open_items::invoiced::invoiced_amounts;
+use reckoner_rating::plans::missed_fees::missed_fee;
+use reckoner_terms::changes::grant_request::GrantRequest;
+use reckoner_terms::changes::request::{ChangeRequest, Conditions, CustomerChange, GrantSummary, SubscriptionRequest};
+use reckoner_terms::contract::{Clause, Contract, Mechanism};
+use reckoner_terms::document::ChangeDocument;
+
 use super::revision::{Draft, Reviser, Revision, newest_catalogue, open_bills};
-use crate::base::id::{AccountId, Currency};
-use crate::base::money::Money;
-use crate::base::problem::Problem;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, Rules, supports};
-use crate::base::time::{CycleId, DAY, Timestamp};
-use crate::base::work::{CHECK_STEPS_MAX, Work};
-use crate::billing::body::bill::BillBody;
-use crate::billing::open_items::invoiced::invoiced_amounts;
-use crate::billing::plans::missed_fees::missed_fee;
-use crate::books::day::Day;
-use crate::books::payer::Purchase;
-use crate::contract::changes::request::{ChangeRequest, Conditions, CustomerChange, GrantSummary, SubscriptionRequest};
-use crate::contract::document::ChangeDocument;
-use crate::contract::grant_request::GrantRequest;
-use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::machine::command::Command;
 use crate::machine::customers::amendment::{NO_CONTRACT, course};
 use crate::machine::customers::timing_warnings::{first_paid_cycle, still_cancelled, warning};
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, ContractVersion, RootRow, governing};
-use crate::pricing::catalogue::Catalogue;
 
 /// The size of a short clause, top-up or subscription change.
 const CONTRACT_ITEM_BYTES: usize = 50;
@@ -39,7 +40,6 @@ pub struct Proposal {
 
 impl View {
     /// Prepares a change in the `current` cycle. A grant must not rewrite the `documents` of the open cycles.
-    #[doc(hidden)]
     pub fn propose(
         &self,
         root: &AccountId,
@@ -61,7 +61,6 @@ impl View {
 
     /// The command of a top-up. It has neither a price nor warnings, so only the shard checks it. `None` if the request
     /// needs [`View::propose`].
-    #[doc(hidden)]
     pub fn unchecked_top_up(
         &self,
         root: &AccountId,
@@ -94,7 +93,6 @@ impl View {
     }
 
     /// Roughly how many accounts, series and contract items a change of a customer has to read.
-    #[doc(hidden)]
     pub fn change_size(&self, root: &AccountId) -> usize {
         self.root_row(root).map_or(0, |row| {
             let bytes: usize = row.versions_from(row.cycles.open).iter().map(|version| version.bytes()).sum();
@@ -103,7 +101,6 @@ impl View {
     }
 
     /// An upper bound on the time buckets and observations that a customer's series have in one cycle.
-    #[doc(hidden)]
     pub fn stored_values(&self, root: &AccountId) -> usize {
         let (Ok(slot), Ok(root)) = (self.slot_of_root(root), self.root(root)) else { return 0 };
         let shortest = slot.meters.iter().filter_map(|meter| meter.bucket.length()).min();
@@ -112,7 +109,6 @@ impl View {
     }
 
     /// The cycle in which the coupon with this id starts if it waits for the customer's first charge.
-    #[doc(hidden)]
     pub fn first_charge(&self, root: &AccountId, id: &str, blobs: &dyn Blobs) -> Result<CycleId, Refusal> {
         let row = self.root_row(root)?;
         let newest = row.contracts.last();

@@ -1,13 +1,14 @@
 //! Checks a change before its card is charged, and makes it when the payment arrives.
 
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, MACHINE_VERSION};
+use reckoner_core::base::work::{APPLY_STEPS_MAX, Work};
+use reckoner_ledger::action::BooksCommand;
+use reckoner_ledger::payer::{Purchase, WaitingPurchase};
+use reckoner_ledger::storage::payer_table::PayerKey;
+
 use super::revision::Reviser;
-use crate::base::id::AccountId;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, MACHINE_VERSION};
-use crate::base::work::{APPLY_STEPS_MAX, Work};
-use crate::books::action::BooksCommand;
-use crate::books::payer::{Purchase, WaitingPurchase};
-use crate::books::storage::payer_table::PayerKey;
 use crate::machine::command::{Done, Effect};
 use crate::machine::customers::amendment::NO_CONTRACT;
 use crate::machine::query::View;
@@ -71,7 +72,6 @@ impl State {
 
 impl View {
     /// The purchases of a customer's payers that wait for their payments.
-    #[doc(hidden)]
     pub fn waiting_purchases(&self, root: &AccountId) -> Result<Vec<Purchase>, Refusal> {
         let data = self.slot_of_root(root)?;
         let payers = data.books.payers_of(data.root_number(root)?);

@@ -3,38 +3,38 @@
 
 use std::sync::Arc;
 
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::problem::Problem;
+use reckoner_core::base::refusal::{Reason, Refusal, refusal_of};
+use reckoner_core::base::rules::{Feature, Rules, supports};
+use reckoner_core::base::time::{CycleId, CycleOrDay, Timestamp};
+use reckoner_core::base::work::Work;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::invoicing::cycle::Cycles;
+use reckoner_rating::invoicing::kind::Cause;
+use reckoner_terms::changes::grant_request::GrantRequest;
+use reckoner_terms::changes::past_grants::GrantKey;
+use reckoner_terms::changes::request::{
+    ChangeRequest, Conditions, CustomerChange, GrantSummary, SubscriptionRequest, WalletRefund,
+};
+use reckoner_terms::changes::subscription_edits::SubscriptionEditor;
+use reckoner_terms::clauses::agreement::accept_offer;
+use reckoner_terms::contract::{Clause, Contract, Mechanism};
+use reckoner_terms::document::{ContractDocument, SubscriptionDocument, SubscriptionStatus};
+use reckoner_terms::holdings::lots::WalletRules;
+use reckoner_terms::holdings::split::SplitContract;
+use reckoner_terms::subscriptions::history::day_of;
+use reckoner_terms::subscriptions::plan_months::needs_plan_months;
+use reckoner_terms::subscriptions::timeline::first_difference;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::grant_dates::{GrantDates, set_dates};
-use crate::account::tree::Hierarchy;
-use crate::base::problem::Problem;
-use crate::base::refusal::{Reason, Refusal, refusal_of};
-use crate::base::rules::{Feature, Rules, supports};
-use crate::base::time::{CycleId, CycleOrDay, Timestamp};
-use crate::base::work::Work;
-use crate::billing::invoicing::cycle::Cycles;
-use crate::billing::invoicing::kind::Cause;
-use crate::contract::agreement::accept_offer;
-use crate::contract::changes::request::{
-    ChangeRequest, Conditions, CustomerChange, GrantSummary, SubscriptionRequest, WalletRefund,
-};
-use crate::contract::changes::subscription_edits::SubscriptionEditor;
-use crate::contract::document::{ContractDocument, SubscriptionDocument, SubscriptionStatus};
-use crate::contract::grant_request::GrantRequest;
-use crate::contract::holdings::lots::WalletRules;
-use crate::contract::holdings::split::SplitContract;
-use crate::contract::past_grants::GrantKey;
-use crate::contract::plan_months::needs_plan_months;
-use crate::contract::subscription_history::day_of;
-use crate::contract::terms::{Clause, Contract, Mechanism};
-use crate::contract::timeline::first_difference;
 use crate::machine::customers::amendment::{CatalogueOf, check_offered, check_size, needs_upgrade};
 use crate::machine::customers::contract_version::SplitContent;
 use crate::machine::customers::etags::mismatch;
 use crate::machine::customers::versions::check_balances;
 use crate::machine::state::{CONTRACT_BYTES_MAX, ContractVersion, RootRow};
 use crate::machine::v3::whole_contract::whole_version;
-use crate::pricing::catalogue::Catalogue;
 
 /// A customer with fewer balances and clauses is far from the limit on balances.
 const BALANCES_UNCHECKED: usize = 100;

@@ -10,22 +10,23 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::account::tree::Hierarchy;
-use crate::base::id::{AccountId, Currency};
-use crate::base::money::Money;
-use crate::base::refusal::Refusal;
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, MINUTE, Timestamp};
-use crate::books::day::Day;
-use crate::books::notify::event::{EventKind, SubscriptionEvent, Transition};
-use crate::contract::subscription_history::{SubscriptionHistory, SubscriptionSummary, day_of, summaries};
-use crate::contract::timeline::{Phase, PhaseStatus};
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, MINUTE, Timestamp};
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::notify::event::{EventKind, SubscriptionEvent, Transition};
+use reckoner_terms::subscriptions::history::{SubscriptionHistory, SubscriptionSummary, day_of, summaries};
+use reckoner_terms::subscriptions::timeline::{Phase, PhaseStatus};
+
 use crate::machine::command::Done;
 use crate::machine::customers::amendment::CatalogueOf;
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{AutomaticBills, RootRow, State};
-use crate::placement::slot_of;
-use crate::pricing::catalogue::Catalogue;
 
 /// An imported customer with more accounts raises events for its renewals.
 const PLAIN_ACCOUNTS_MAX: usize = 100;
@@ -40,7 +41,6 @@ pub(super) struct SubscriptionCall<'a> {
 
 impl RootRow {
     /// The customer's plan subscriptions as of a local day, by id.
-    #[doc(hidden)]
     pub fn subscriptions(&self, catalogue: &Catalogue, day: Timestamp) -> Vec<SubscriptionSummary> {
         summaries(&self.histories(catalogue, day), day)
     }

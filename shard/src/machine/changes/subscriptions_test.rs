@@ -1,16 +1,16 @@
 //! Subscription changes beside scheduled contracts and older files. A seat on `team` costs 30.00 a month in advance.
 
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::{DAY, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_terms::changes::request::{ChangeRequest, SubscriptionRequest};
 use serde_json::{Value, json};
 
 use super::grants_test::{VAT, apply};
-use crate::base::money::Money;
-use crate::base::refusal::Reason;
-use crate::base::time::{DAY, Timestamp};
-use crate::contract::changes::request::{ChangeRequest, SubscriptionRequest};
 use crate::machine::command::Done;
-use crate::machine::tests::test_bill_store::{TestBillStore, money};
-use crate::machine::tests::test_shard::{document, time};
-use crate::pricing::catalogue::Catalogue;
+use crate::machine::tests::support::test_bill_store::{TestBillStore, money};
+use crate::machine::tests::support::test_shard::{document, time};
 
 pub(in crate::machine) fn with_plans() -> TestBillStore {
     with_plans_in(TestBillStore::new(None))

@@ -3,29 +3,32 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_ledger::cash::payment::Route;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::payer::Purchase;
+use reckoner_rating::body::bill::{BillBody, postings};
+use reckoner_rating::body::codec::{body_hash, encode};
+use reckoner_rating::input::FoldInput;
+use reckoner_rating::invoicing::billing_run::BillingRunResult;
+use reckoner_rating::invoicing::cycle::{BillHash, post};
+use reckoner_rating::invoicing::difference::after;
+use reckoner_rating::invoicing::kind::{Cause, Kind};
+use reckoner_rating::invoicing::top_up::top_up_invoices;
+use reckoner_terms::balance::{BalanceKey, BalanceKind};
+use reckoner_terms::changes::request::CustomerChange;
+use reckoner_terms::contract::Mechanism;
+
 use super::proposal::Proposal;
 use super::revision::Revision;
-use crate::base::id::AccountId;
-use crate::base::money::Money;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::MACHINE_VERSION;
-use crate::base::time::CycleId;
-use crate::billing::body::bill::{BillBody, postings};
-use crate::billing::body::codec::{body_hash, encode};
-use crate::billing::input::FoldInput;
-use crate::billing::invoicing::billing_run::BillingRunResult;
-use crate::billing::invoicing::cycle::{BillHash, post};
-use crate::billing::invoicing::difference::after;
-use crate::billing::invoicing::kind::{Cause, Kind};
-use crate::billing::invoicing::top_up::top_up_invoices;
-use crate::books::cash::payment::Route;
-use crate::books::day::Day;
-use crate::books::payer::Purchase;
-use crate::contract::balance::{BalanceKey, BalanceKind};
-use crate::contract::changes::request::CustomerChange;
-use crate::contract::terms::Mechanism;
 use crate::machine::command::{BilledRoot, Effect};
-use crate::machine::customers::cycle_address::CycleAddress;
+use crate::machine::customers::profiles::cycle_address::CycleAddress;
 use crate::machine::invoicing::contents::emit;
 use crate::machine::invoicing::cycles::newest_bills;
 use crate::machine::invoicing::run_inputs::RunContext;
@@ -33,12 +36,9 @@ use crate::machine::numbering::selection::NumberRules;
 use crate::machine::query::View;
 use crate::machine::receivables::bookkeeping::Bookkeeper;
 use crate::machine::state::{Blobs, ContractVersion, RootRow, State};
-use crate::placement::slot_of;
-use crate::pricing::catalogue::Catalogue;
 
 impl View {
     /// Whether a payer of the customer has a card, so that a top-up may have to wait for its payment.
-    #[doc(hidden)]
     pub fn has_card(&self, root: &AccountId) -> Result<bool, Refusal> {
         let data = self.slot_of_root(root)?;
         let mut instruments =
@@ -48,7 +48,6 @@ impl View {
 
     /// The payer of a top-up, and the purchase that charges its invoice's amount first. `None` if the top-up is added
     /// at once, which takes a payer without a card and no `after_payment`. `documents` are those of the open cycles.
-    #[doc(hidden)]
     pub fn top_up_purchase(
         &self,
         (proposal, after_payment): (&mut Proposal, bool),

@@ -1,15 +1,16 @@
 //! Prepares the change that returns charges to the prepayment that has paid them.
 
-use crate::base::id::ClauseId;
-use crate::base::money::Money;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::body::bill::BillBody;
-use crate::billing::invoicing::kind::Refund;
-use crate::billing::open_items::wallet_refund::wallet_refund;
-use crate::contract::balance::{BalanceKey, BalanceKind};
-use crate::contract::changes::request::ChangeRequest;
-use crate::contract::terms::Clause;
+use reckoner_core::base::id::ClauseId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::invoicing::kind::Refund;
+use reckoner_rating::open_items::wallet_refund::wallet_refund;
+use reckoner_terms::balance::{BalanceKey, BalanceKind};
+use reckoner_terms::changes::request::ChangeRequest;
+use reckoner_terms::contract::Clause;
+
 use crate::machine::command::Command;
 use crate::machine::query::View;
 use crate::machine::state::Blobs;
@@ -17,7 +18,6 @@ use crate::machine::state::Blobs;
 impl View {
     /// The amount of a request that goes back to a prepayment, if any does, and the command unless an earlier copy of
     /// the request has made the change. `documents` are all those of the payer's cycle.
-    #[doc(hidden)]
     pub fn refund_to_wallet(
         &self,
         (billed, documents): (&BillBody, &[BillBody]),

@@ -3,23 +3,24 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::entitlements::document::CapPeriod;
+use reckoner_core::pricing::limits::SUBSCRIPTION_CHANGES_MAX;
+use reckoner_terms::changes::subscription_edits::SubscriptionEditor;
+use reckoner_terms::contract::Contract;
+use reckoner_terms::document::{ClauseDocument, ContractDocument, SubscriptionDocument};
+use reckoner_terms::subscriptions::subscription::Subscriber;
+use reckoner_terms::subscriptions::timeline::{Phase, first_difference, timeline};
+
 use super::contract_version::ContractVersion;
-use crate::base::hash::Hash;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::CycleId;
-use crate::contract::changes::subscription_edits::SubscriptionEditor;
-use crate::contract::document::{ClauseDocument, ContractDocument, SubscriptionDocument};
-use crate::contract::subscription::Subscriber;
-use crate::contract::terms::Contract;
-use crate::contract::timeline::{Phase, first_difference, timeline};
 use crate::machine::record::root_row::RootRow;
 use crate::machine::state::CONTRACT_BYTES_MAX;
-use crate::pricing::catalogue::Catalogue;
-use crate::pricing::entitlements::document::CapPeriod;
-use crate::pricing::limits::SUBSCRIPTION_CHANGES_MAX;
 
-pub use crate::contract::changes::request::SubscriptionRequest;
+pub use reckoner_terms::changes::request::SubscriptionRequest;
 
 /// In place of the hash of a contract, where a customer has none.
 pub const NO_CONTRACT: Hash = [0; 32];

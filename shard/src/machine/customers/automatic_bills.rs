@@ -1,6 +1,6 @@
 //! The bills that a contract version asks for by itself.
 
-use crate::contract::terms::Contract;
+use reckoner_terms::contract::Contract;
 
 /// The kinds of bill that a contract causes outside a close. They are stored, so that no check has to read it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,13 +1,14 @@
 //! Derives the hold for a catalogue version, which lets every shard agree to the version before any activates it.
 
-use crate::base::hash::Hash;
-use crate::base::id::CatalogueName;
-use crate::base::rules::{Feature, OLDEST_SERVED_MACHINE, supports};
-use crate::base::time::{CycleId, Timestamp};
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::CatalogueName;
+use reckoner_core::base::rules::{Feature, OLDEST_SERVED_MACHINE, supports};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::order::bits_of;
+use reckoner_core::pricing::versions::waves::WaveChange;
+
 use crate::machine::command::Command;
-use crate::pricing::catalogue::Catalogue;
-use crate::pricing::order::bits_of;
-use crate::pricing::waves::WaveChange;
 
 /// The demands of a catalogue version on a shard's customers. A hold and an activation check the same ones.
 pub(in crate::machine) struct Requirements {
@@ -50,7 +51,6 @@ fn only_adds_prices(catalogue: &Catalogue, base: Option<&Catalogue>, newest: Opt
 
 impl Command {
     /// The hold for a catalogue version. `base` is the version that applies to its first cycle.
-    #[doc(hidden)]
     pub fn hold(catalogue: &Catalogue, base: Option<&Catalogue>, newest: Option<&Catalogue>) -> Command {
         let Requirements { effective, stages, waves, changes_from } =
             Requirements::of(catalogue, base, newest, OLDEST_SERVED_MACHINE);
@@ -68,7 +68,6 @@ impl Command {
     }
 
     /// Releases the hold for a catalogue version.
-    #[doc(hidden)]
     pub fn release(name: CatalogueName, hash: Hash) -> Command {
         let (not_for, changed_meters, waves, changes_from) = Default::default();
         let (effective, stages) = (CycleId::LAST, 0);

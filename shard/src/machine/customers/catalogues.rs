@@ -3,22 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{CatalogueName, MeterId, WaveName};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::{Catalogue, Meter};
+use reckoner_core::pricing::order::{DEFAULT_ORDER, bits_of};
+use reckoner_core::pricing::versions::meters::DECLARE_ANOTHER;
+use reckoner_core::pricing::versions::waves::WaveChange;
+
 use super::catalogue_holds::Requirements;
-use crate::base::hash::Hash;
-use crate::base::id::{CatalogueName, MeterId, WaveName};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::machine::command::{Command, Done, Effect};
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{
     CATALOGUE_VERSIONS_MAX, CATALOGUES_MAX, CatalogueVersion, PendingCatalogue, RootRow, SlotData, State,
 };
-use crate::placement::slot_of;
-use crate::pricing::catalogue::{Catalogue, Meter};
-use crate::pricing::meter_versions::DECLARE_ANOTHER;
-use crate::pricing::order::{DEFAULT_ORDER, bits_of};
-use crate::pricing::waves::WaveChange;
 
 /// How long a version is held at most, in nanoseconds: whoever asked may be gone for good.
 const PENDING_MAX: i64 = DAY;
@@ -28,7 +29,6 @@ const BACKDATING: &str = "To price past usage, add only the missing SKUs to the 
 
 impl State {
     /// The catalogue versions that are held, by hash.
-    #[doc(hidden)]
     pub fn holds(&self) -> Arc<BTreeMap<Hash, PendingCatalogue>> {
         self.pending.clone()
     }
@@ -515,7 +515,6 @@ pub(in crate::machine) fn needed_blob(command: &Command) -> Option<Hash> {
 
 impl PendingCatalogue {
     /// When the hold was placed.
-    #[doc(hidden)]
     pub fn since(&self) -> Timestamp {
         Timestamp(self.until.0.saturating_sub(PENDING_MAX))
     }

@@ -1,15 +1,15 @@
 //! Tests conditional changes, rehearsals and dated prices in the state machine.
 
+use reckoner_core::account::directory::ALWAYS;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::parties::profile::ProfileChange;
+use reckoner_core::pricing::catalogue::Catalogue;
 use serde_json::{Value, json};
 
 use super::etags;
-use crate::account::directory::ALWAYS;
-use crate::base::profile::ProfileChange;
-use crate::base::refusal::Reason;
-use crate::base::rules::MACHINE_VERSION;
 use crate::machine::command::{Command, Done};
-use crate::machine::tests::test_shard::*;
-use crate::pricing::catalogue::Catalogue;
+use crate::machine::tests::support::test_shard::*;
 
 const OUTDATED: Result<Done, Reason> = Err(Reason::PreconditionFailed);
 

@@ -6,9 +6,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use reckoner_core::base::time::CycleId;
+use reckoner_rating::invoicing::history::RECORD_BYTES_MAX;
+
 use super::contract_version::ContractVersion;
-use crate::base::time::CycleId;
-use crate::billing::invoicing::history::RECORD_BYTES_MAX;
 use crate::machine::record::root_row::RootRow;
 
 /// The encoded size of a version without its document, rounded up.
@@ -61,7 +62,6 @@ impl RootRow {
     }
 
     /// The oldest cycle whose record may have amendments. They leave a gap in the version numbers.
-    #[doc(hidden)]
     pub fn first_archived_amendment(&self) -> Option<CycleId> {
         let numbers = BTreeSet::from_iter(self.contracts.iter().map(|version| version.version));
         let gap = (1..).find(|number| !numbers.contains(number))?;

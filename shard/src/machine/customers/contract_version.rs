@@ -7,21 +7,22 @@ use std::sync::{Arc, OnceLock};
 use serde::Deserialize;
 
 pub use super::automatic_bills::AutomaticBills;
-use crate::base::hash::Hash;
-use crate::base::id::AccountId;
-use crate::base::party::BillToDocument;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::Rules;
-use crate::base::time::{CycleId, Timestamp};
-use crate::base::work_counts::CONTRACT_PARSES;
-use crate::contract::agreement::Agreements;
-use crate::contract::document::{ContractDocument, SubscriptionDocument};
-use crate::contract::holdings::base::BaseContract;
-use crate::contract::holdings::entries::Holdings;
-use crate::contract::holdings::mentions::Mentions;
-use crate::contract::holdings::split::{SplitContract, split_hash};
-use crate::contract::standard::StartDates;
-use crate::contract::terms::Contract;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::Rules;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::base::work_counts::CONTRACT_PARSES;
+use reckoner_core::parties::party::BillToDocument;
+use reckoner_terms::clauses::agreement::Agreements;
+use reckoner_terms::contract::Contract;
+use reckoner_terms::document::{ContractDocument, SubscriptionDocument};
+use reckoner_terms::holdings::base::BaseContract;
+use reckoner_terms::holdings::entries::Holdings;
+use reckoner_terms::holdings::mentions::Mentions;
+use reckoner_terms::holdings::split::{SplitContract, split_hash};
+use reckoner_terms::standard::StartDates;
+
 use crate::machine::record::template::{Template, start_of};
 
 /// The version number of a customer's standard contract.
@@ -36,7 +37,7 @@ pub struct ContractVersion {
     pub effective: CycleId,
     pub until: Option<CycleId>,
     pub(in crate::machine) content: Content,
-    /// Stages that its clauses need of a catalogue, as [`crate::pricing::order::bits_of`] has them.
+    /// Stages that its clauses need of a catalogue, as [`reckoner_core::pricing::order::bits_of`] has them.
     pub stages: u32,
     pub automatic: AutomaticBills,
     /// A call made it, so it has the negotiated terms of the version before it. From machine version 3 on.

@@ -2,18 +2,19 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal, refusal_of};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::base::work::{APPLY_STEPS_MAX, Work};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_terms::balance::BalanceKind;
+use reckoner_terms::contract::Contract;
+use reckoner_terms::document::ContractDocument;
+
 use super::amendment::{check_plans, document_of};
 use super::unbilled_terms::check_unbilled_terms;
 use super::versions::{check_balances, check_successor};
-use crate::base::money::Money;
-use crate::base::refusal::{Reason, Refusal, refusal_of};
-use crate::base::time::CycleId;
-use crate::base::work::{APPLY_STEPS_MAX, Work};
-use crate::contract::balance::BalanceKind;
-use crate::contract::document::ContractDocument;
-use crate::contract::terms::Contract;
 use crate::machine::state::{CONTRACT_BYTES_MAX, CONTRACT_VERSIONS_MAX, ContractVersion, RootRow};
-use crate::pricing::catalogue::Catalogue;
 
 impl RootRow {
     /// Adds a contract version that governs from `cycle` until the next version begins. Other closed cycles keep the

@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use proptest::collection::{btree_map, vec};
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::{DAY, Timestamp};
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::segment_writer::HeadMode;
 use serde_json::json;
 
-use crate::base::id::Slot;
-use crate::base::refusal::Reason;
-use crate::base::time::{DAY, Timestamp};
 use crate::machine::command::*;
 use crate::machine::encoding::codec::encode_commands;
 use crate::machine::state::State;
-use crate::machine::tests::test_shard::*;
-use crate::placement::slot_of;
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::segment_writer::HeadMode;
+use crate::machine::tests::support::test_shard::*;
 
 #[test]
 fn hierarchies_are_put_once_and_amended() {
@@ -91,7 +91,7 @@ fn a_partial_document_needs_its_hierarchy_and_its_payers() {
 #[test]
 fn the_directory_finds_roots() {
     let mut shard = TestShard::acme();
-    let period = |from: &str, until: &str| crate::base::time::Period { from: time(from), until: time(until) };
+    let period = |from: &str, until: &str| reckoner_core::base::time::Period { from: time(from), until: time(until) };
     let put = |root: &str, periods| Command::PutDirectory { account: account("a"), root: account(root), periods };
     let september = period("2024-09-01", "2024-10-01");
     assert_eq!(shard.ok(put("acme", vec![september])), Done::Changed);
@@ -152,7 +152,7 @@ fn producers_that_are_used_once_cost_nothing_for_ever() {
 /// A contract of `acme` with more JSON fields.
 fn contract_of_acme(effective: &str, rest: &str) -> Command {
     let text = format!(r#"{{"kind":"Contract","customer":"acme","effective":"{effective}"{rest}}}"#);
-    let document: crate::contract::document::ContractDocument = serde_json::from_str(&text).unwrap();
+    let document: reckoner_terms::document::ContractDocument = serde_json::from_str(&text).unwrap();
     Command::PutContract { document: document.canonical(), job: String::new() }
 }
 
@@ -198,7 +198,7 @@ fn contracts_have_versions() {
         let document = format!(
             r#"{{"kind":"Contract","customer":"acme","effective":"{effective}","clauses":[{{"id":"d","mechanism":"percent","kind":"cross_service","percent":"{share}"}}]}}"#
         );
-        let document: crate::contract::document::ContractDocument = serde_json::from_str(&document).unwrap();
+        let document: reckoner_terms::document::ContractDocument = serde_json::from_str(&document).unwrap();
         Command::PutContract { document: document.canonical(), job: String::new() }
     };
     assert_eq!(shard.command(contract("2024-08", "5")), Err(Reason::EffectiveTooEarly));

@@ -2,38 +2,38 @@
 
 use std::sync::Arc;
 
+use reckoner_core::account::directory::belongs_to;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal, refusal_of};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::work::Work;
+use reckoner_core::parties::profile::{CustomerProfile, ProfileChange};
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::series::NONE;
+use reckoner_rating::invoicing::cycle::Cycles;
+use reckoner_terms::contract::Contract;
+use reckoner_terms::document::ANY_CUSTOMER;
+use reckoner_terms::holdings::memo::Memo;
+use reckoner_terms::standard::StandardContract;
+
 use super::amendment::check_offered;
 use super::contract_version::{AutomaticBills, ContractVersion};
 use super::hierarchies::{add_member, catalogue_number, check_member_room, check_root_room};
+use super::profiles::tax_address::AddressCheck;
 use super::sign_up_start::Start;
-use super::tax_address::AddressCheck;
 use super::versions::check_balances;
-use crate::account::directory::belongs_to;
-use crate::account::tree::Hierarchy;
-use crate::base::hash::Hash;
-use crate::base::id::AccountId;
-use crate::base::profile::{CustomerProfile, ProfileChange};
-use crate::base::refusal::{Reason, Refusal, refusal_of};
-use crate::base::rules::{Feature, supports};
-use crate::base::work::Work;
-use crate::billing::invoicing::cycle::Cycles;
-use crate::contract::document::ANY_CUSTOMER;
-use crate::contract::holdings::memo::Memo;
-use crate::contract::standard::StandardContract;
-use crate::contract::terms::Contract;
 use crate::machine::command::{Done, Enrolment};
 use crate::machine::metering::undated_usage::check_days;
 use crate::machine::record::customer::Customer;
 use crate::machine::record::root_row::{NO_DOCUMENT, RootRow};
 use crate::machine::record::template::Template;
 use crate::machine::state::{State, newest};
-use crate::placement::slot_of;
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::series::NONE;
 
 pub use super::sign_up_start::MAIN_SUBSCRIPTION;
 
-#[doc(hidden)]
 const NEEDS_UPGRADE: &str = "a sign-up with `zone`, `day`, `at_once` or `trial_until` needs every node to run this \
                                  release; finish the upgrade and try again";
 

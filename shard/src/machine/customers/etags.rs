@@ -5,19 +5,19 @@
 //! excerpt with only its own accounts.
 
 use prost::Message as _;
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::hash::hex;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::parties::profile::CustomerProfile;
+use reckoner_core::placement::slot_of;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::amendment::NO_CONTRACT;
 use super::hierarchies::is_done;
-use crate::account::document::HierarchyDocument;
-use crate::base::hash::hex;
-use crate::base::id::AccountId;
-use crate::base::profile::CustomerProfile;
-use crate::base::refusal::{Reason, Refusal};
 use crate::machine::command::Command;
 use crate::machine::query::View;
 use crate::machine::state::{RootRow, SlotData, State};
-use crate::placement::slot_of;
 
 /// The ETag of a customer or catalogue that does not exist.
 pub const ABSENT: &str = "none";
@@ -54,7 +54,6 @@ impl View {
     }
 
     /// Checks the condition of a command, if it has one.
-    #[doc(hidden)]
     pub fn check_if_match(&self, command: &Command) -> Result<(), Refusal> {
         let Command::IfMatch { root, etags, command } = command else { return Ok(()) };
         let slot = slot_of(root.as_str());

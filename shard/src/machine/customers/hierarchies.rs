@@ -3,26 +3,31 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use reckoner_core::account::directory::ALWAYS;
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::account::excerpt::nobody_to_change;
+use reckoner_core::account::tree::{Account, CountedUsage, Hierarchy};
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, CatalogueName};
+use reckoner_core::base::problem::Problem;
+use reckoner_core::base::refusal::{Reason, Refusal, refusal_of};
+use reckoner_core::base::rules::{Feature, Rules, supports};
+use reckoner_core::base::time::{CycleId, DAY, Period, Timestamp};
+use reckoner_core::base::work::{APPLY_STEPS_MAX, Work};
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::counter::{Meta, SideCell};
+use reckoner_core::usage::series::{MEMBERS_PER_SLOT_MAX, NONE};
+use reckoner_rating::invoicing::cycle::Cycles;
+use reckoner_terms::contract::Contract;
+use reckoner_terms::document::ContractDocument;
+
 use super::amendment::{NO_CONTRACT, check_newer_fields, check_plans, needs_upgrade};
 use super::catalogues::check_not_pending;
 use super::retroactive::CONFIRM_OR_VOID;
 use super::reused_ids::check_prepayment_ids;
 use super::unbilled_terms::check_unbilled_terms;
 use super::versions::{check_balances, check_successor};
-use crate::account::directory::ALWAYS;
-use crate::account::document::HierarchyDocument;
-use crate::account::excerpt::nobody_to_change;
-use crate::account::tree::{Account, CountedUsage, Hierarchy};
-use crate::base::hash::Hash;
-use crate::base::id::{AccountId, CatalogueName};
-use crate::base::problem::Problem;
-use crate::base::refusal::{Reason, Refusal, refusal_of};
-use crate::base::rules::{Feature, Rules, supports};
-use crate::base::time::{CycleId, DAY, Period, Timestamp};
-use crate::base::work::{APPLY_STEPS_MAX, Work};
-use crate::billing::invoicing::cycle::Cycles;
-use crate::contract::document::ContractDocument;
-use crate::contract::terms::Contract;
 use crate::machine::command::{DOCUMENT_BYTES_MAX, Done};
 use crate::machine::moves::transfer_table::{Transfer, TransferState};
 use crate::machine::record::customer::Customer;
@@ -30,10 +35,6 @@ use crate::machine::record::root_row::starts_in_shadow;
 use crate::machine::state::{
     CONTRACT_BYTES_MAX, CONTRACT_VERSIONS_MAX, ContractVersion, JOBS_MAX, LiveSlot, RootRow, State, governing, newest,
 };
-use crate::placement::slot_of;
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::counter::{Meta, SideCell};
-use crate::usage::series::{MEMBERS_PER_SLOT_MAX, NONE};
 
 impl State {
     /// Creates or amends a hierarchy.

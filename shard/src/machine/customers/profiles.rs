@@ -1,19 +1,25 @@
 //! Changes and reads customer profiles. A plain customer stays plain when its profile changes.
 
+pub mod cycle_address;
+pub(super) mod recipients;
+pub(in crate::machine) mod table;
+pub(super) mod tax_address;
+
 use std::collections::BTreeSet;
 
-pub use super::profile_table::{ProfileHistory, ProfileVersion};
-use super::tax_address::is_same_place;
-use crate::base::id::{AccountId, Slot};
-use crate::base::location::TaxAddress;
-use crate::base::party::BillToDocument;
-use crate::base::profile::{CustomerProfile, LOCATION_NEEDS_UPGRADE, ProfileChange};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, Rules, supports};
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, Rules, supports};
+use reckoner_core::parties::location::TaxAddress;
+use reckoner_core::parties::party::BillToDocument;
+use reckoner_core::parties::profile::{CustomerProfile, LOCATION_NEEDS_UPGRADE, ProfileChange};
+use reckoner_core::placement::slot_of;
+pub use table::{ProfileHistory, ProfileVersion};
+
+use self::tax_address::is_same_place;
 use crate::machine::command::Done;
 use crate::machine::query::View;
 use crate::machine::state::{SlotData, State, unknown_root};
-use crate::placement::slot_of;
 
 /// Earlier versions of one profile. Every change decodes all of them.
 const PROFILE_VERSIONS_MAX: usize = 1_200;

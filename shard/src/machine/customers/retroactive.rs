@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::Rules;
+use reckoner_core::base::time::{CycleId, CycleOrDay, Timestamp};
+use reckoner_rating::invoicing::cycle::Inputs;
+use reckoner_terms::document::{ClauseDocument, ContractDocument, SubscriptionDocument};
+
 use super::amendment::{CatalogueOf, document_of};
 use super::contract_version::ContractVersion;
 use super::versions::check_successor;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::Rules;
-use crate::base::time::{CycleId, CycleOrDay, Timestamp};
-use crate::billing::invoicing::cycle::Inputs;
-use crate::contract::document::{ClauseDocument, ContractDocument, SubscriptionDocument};
 use crate::machine::record::root_row::RootRow;
 
 /// Closed cycles of one amendment. Each is checked while the shard waits, and rated again for the preview.

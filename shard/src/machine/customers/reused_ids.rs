@@ -3,12 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::id::ClauseId;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::CycleId;
-use crate::billing::invoicing::kind::Cause;
-use crate::contract::terms::{Contract, Mechanism};
+use reckoner_core::base::id::ClauseId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::CycleId;
+use reckoner_rating::invoicing::kind::Cause;
+use reckoner_terms::contract::{Contract, Mechanism};
+
 use crate::machine::state::RootRow;
 
 /// Checks a version that governs from `effective`.

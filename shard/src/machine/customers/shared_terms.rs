@@ -2,27 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::base::id::CatalogueName;
+use reckoner_core::base::problem::Problem;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::rules::Rules;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::base::work::{CHECK_STEPS_MAX, Work};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::shared_terms::{SharedTerms, tax_rates_at};
+use reckoner_rating::invoicing::cycle::Inputs;
+use reckoner_terms::contract::Contract;
+use reckoner_terms::document::ContractDocument;
+use reckoner_terms::holdings::split::SplitContract;
+use reckoner_terms::holdings::terms::SharedInputs;
+use reckoner_terms::shared::address_gaps::AddressGaps;
+use reckoner_terms::shared::basis::TermsBasis;
+use reckoner_terms::shared::merge::{TermsSource, overrides};
+use reckoner_terms::shared::tax_selection::ContractAddress;
+
 use super::contract_version::ContractVersion;
-use super::cycle_address::CycleAddress;
-use crate::base::id::CatalogueName;
-use crate::base::problem::Problem;
-use crate::base::refusal::Refusal;
-use crate::base::rules::Rules;
-use crate::base::time::CycleId;
-use crate::base::work::{CHECK_STEPS_MAX, Work};
-use crate::billing::invoicing::cycle::Inputs;
-use crate::contract::document::ContractDocument;
-use crate::contract::holdings::split::SplitContract;
-use crate::contract::holdings::terms::SharedInputs;
-use crate::contract::shared::address_gaps::AddressGaps;
-use crate::contract::shared::basis::TermsBasis;
-use crate::contract::shared::merge::{TermsSource, overrides};
-use crate::contract::shared::tax_selection::ContractAddress;
-use crate::contract::terms::Contract;
+use super::profiles::cycle_address::CycleAddress;
 use crate::machine::command::CatalogueVersion;
 use crate::machine::record::root_row::{CompiledCatalogue, RootRow, governing, starts_in_shadow};
-use crate::pricing::catalogue::Catalogue;
-use crate::pricing::shared_terms::{SharedTerms, tax_rates_at};
 
 impl RootRow {
     /// The versions that govern a cycle now. Of one before the catalogue's first version the first stands in: such a
@@ -211,7 +212,7 @@ impl RootRow {
         shared: &[SharedTerms],
     ) -> Result<Option<ContractDocument>, Refusal> {
         let own = self.contracts.iter().find(|own| inputs.contract.is_some_and(|(version, _)| version == own.version));
-        self.with_source(cycle, (own, &inputs.address()), shared, |source| {
+        self.with_source(cycle, (own, &CycleAddress::of_inputs(inputs)), shared, |source| {
             Ok(source.merge()?.map(|(document, _)| document).or_else(|| source.own.cloned()))
         })
     }

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_terms::document::{ContractDocument, SubscriptionDocument};
+
 use super::amendment::document_of;
 use super::contract_version::{Content, ContractVersion, SplitContent};
-use crate::base::calendar::Calendar;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, DAY, Timestamp};
-use crate::contract::document::{ContractDocument, SubscriptionDocument};
 use crate::machine::command::{Enrolment, SignUpDates};
 use crate::machine::record::root_row::RootRow;
 
 /// The id of the subscription to a sign-up's plan.
-#[doc(hidden)]
 pub const MAIN_SUBSCRIPTION: &str = "main";
 
 /// When one customer starts.

@@ -1,11 +1,11 @@
 //! Finds a customer's first paid cycle, and warns of changes that a cancellation cuts short.
 
-use crate::base::calendar::Calendar;
-use crate::base::problem::{Problem, Severity};
-use crate::base::time::CycleId;
-use crate::contract::terms::Contract;
-use crate::contract::timeline::{Phase, PhaseStatus, timeline};
-use crate::pricing::catalogue::Catalogue;
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::problem::{Problem, Severity};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_terms::contract::Contract;
+use reckoner_terms::subscriptions::timeline::{Phase, PhaseStatus, timeline};
 
 type CustomerTerms<'a> = (&'a Catalogue, &'a Calendar);
 

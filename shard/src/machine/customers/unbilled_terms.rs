@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::base::work::{APPLY_STEPS_MAX, Work};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::Bucket;
+use reckoner_terms::contract::{Contract, Mechanism};
+use reckoner_terms::subscriptions::subscription::{SubscribedItem, Subscription};
+
 use super::amendment::CatalogueOf;
 use super::versions::{cost_before, governing_before};
-use crate::base::money::Money;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::CycleId;
-use crate::base::work::{APPLY_STEPS_MAX, Work};
-use crate::contract::subscription::{SubscribedItem, Subscription};
-use crate::contract::terms::{Contract, Mechanism};
 use crate::machine::state::RootRow;
-use crate::pricing::catalogue::Catalogue;
-use crate::pricing::document::Bucket;
 
 /// Checks a version that governs from `effective` against the cycles before it and against their meters.
 pub(super) fn check_unbilled_terms(

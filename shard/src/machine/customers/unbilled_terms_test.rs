@@ -1,13 +1,13 @@
 //! A contract version cannot restate the past of a subscription, or split usage that was counted without days.
 
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::segment_writer::HeadMode;
 use serde_json::{Value, json};
 
-use crate::base::refusal::Reason;
 use crate::machine::command::{Command, Done};
-use crate::machine::tests::test_bill_store::{TestBillStore, money};
-use crate::machine::tests::test_shard::{Row, TestShard, document, rows, time};
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::segment_writer::HeadMode;
+use crate::machine::tests::support::test_bill_store::{TestBillStore, money};
+use crate::machine::tests::support::test_shard::{Row, TestShard, document, rows, time};
 
 fn put(store: &mut TestBillStore, effective: &str, list: &str, entries: Value) -> Result<Done, Reason> {
     let document = json!({"kind": "Contract", "customer": "acme", "effective": effective, list: entries});

@@ -3,24 +3,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::id::{AccountId, ClauseId, SkuId};
+use reckoner_core::base::money::{Money, checked_sum};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::active::Span;
+use reckoner_core::pricing::catalogue::{Catalogue, Price};
+use reckoner_core::pricing::document::fee::FeePeriod;
+use reckoner_core::pricing::document::pool::PoolPeriod;
+use reckoner_core::pricing::fee::Schedule;
+use reckoner_rating::invoicing::cycle::{BALANCES_MAX, Cycles};
+use reckoner_terms::balance::{BalanceKey, BalanceKind};
+use reckoner_terms::clauses::year::{ends_year, year_of};
+use reckoner_terms::contract::{Clause, Contract, Mechanism};
+use reckoner_terms::document::commitment::OnEnd;
+use reckoner_terms::subscriptions::subscription::{SubscribedItem, Subscription};
+
 use super::contract_history::replaces;
-use crate::base::calendar::Calendar;
-use crate::base::id::{AccountId, ClauseId, SkuId};
-use crate::base::money::{Money, checked_sum};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::cycle::{BALANCES_MAX, Cycles};
-use crate::contract::balance::{BalanceKey, BalanceKind};
-use crate::contract::document_commitment::OnEnd;
-use crate::contract::subscription::{SubscribedItem, Subscription};
-use crate::contract::terms::{Clause, Contract, Mechanism};
-use crate::contract::year::{ends_year, year_of};
 use crate::machine::state::RootRow;
-use crate::pricing::active::Span;
-use crate::pricing::catalogue::{Catalogue, Price};
-use crate::pricing::document_fee::FeePeriod;
-use crate::pricing::document_pool::PoolPeriod;
-use crate::pricing::fee::Schedule;
 
 /// Bytes of the contract versions of one hierarchy that are read when another comes in: some 50 milliseconds.
 const GOVERNING_BYTES_MAX: usize = 4 << 20;

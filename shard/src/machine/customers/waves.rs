@@ -1,15 +1,16 @@
 //! Puts customers into migration waves, and tells which cycles are in shadow.
 
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::id::{AccountId, WaveName};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::placement::slot_of;
+use reckoner_rating::invoicing::cycle::Inputs;
+
 use super::catalogues::check_not_pending;
-use crate::account::document::HierarchyDocument;
-use crate::base::id::{AccountId, WaveName};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::CycleId;
-use crate::billing::invoicing::cycle::Inputs;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, State, newest, unknown_root};
-use crate::placement::slot_of;
 
 impl State {
     /// A customer can only join a wave that its catalogue lists, since a typing error would keep it in shadow.

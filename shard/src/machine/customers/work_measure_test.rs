@@ -3,18 +3,18 @@
 
 use std::time::Duration;
 
+use reckoner_core::account::document::{HierarchyDocument, PAYERS_PER_ROOT_MAX};
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::problem::Problem;
+use reckoner_core::base::work::{APPLY_STEPS_MAX, CHECK_STEPS_MAX, Work};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_terms::contract::Contract;
+use reckoner_terms::document::ContractDocument;
 use serde_json::{Value, json};
 
-use crate::account::document::{HierarchyDocument, PAYERS_PER_ROOT_MAX};
-use crate::account::tree::Hierarchy;
-use crate::base::problem::Problem;
-use crate::base::work::{APPLY_STEPS_MAX, CHECK_STEPS_MAX, Work};
-use crate::contract::document::ContractDocument;
-use crate::contract::terms::Contract;
 use crate::machine::state::CONTRACT_BYTES_MAX;
 use crate::machine::tests::processor_time::processor_time;
-use crate::pricing::catalogue::Catalogue;
-use crate::pricing::document::CatalogueDocument;
 
 /// A tenth of what a document may take, so that the test takes a tenth of the time.
 const STEPS: u64 = CHECK_STEPS_MAX / 10;

@@ -14,6 +14,15 @@ use std::sync::Arc;
 use prost::Message;
 
 pub use super::codec_outcome::{decode_outcome, encode_outcome};
+use reckoner_core::base::formats;
+use reckoner_core::base::id::{AccountId, CatalogueName, GroupName, ProducerId, ShardId, WaveName};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::SlotRange;
+use reckoner_core::pricing::versions::waves::WaveChange;
+use reckoner_ledger::action::BooksCommand;
+use reckoner_rating::invoicing::kind::Cause;
+use reckoner_terms::changes::request::CustomerChange;
+
 use super::wire::{self, command::Kind};
 use super::wire_ids::{decode_notes, encode_notes};
 use super::wire_moves;
@@ -21,13 +30,6 @@ use super::wire_values::{
     account, cause_from_wire, cause_to_wire, cycle, file_from_wire, file_to_wire, hash, period_from_wire,
     period_to_wire, slot, text,
 };
-use crate::base::formats;
-use crate::base::id::AccountId;
-use crate::base::id::{CatalogueName, GroupName, ProducerId, ShardId, WaveName};
-use crate::base::time::Timestamp;
-use crate::billing::invoicing::kind::Cause;
-use crate::books::action::BooksCommand;
-use crate::contract::changes::request::CustomerChange;
 use crate::machine::authorization::change::HoldChange;
 use crate::machine::command::{
     AccountTransfer, CatalogueVersion, Command, MigrationManifest, StoredCycle, TransferStep, UsageNotes,
@@ -35,8 +37,6 @@ use crate::machine::command::{
 use crate::machine::offboarding::request::OffboardingRequest;
 use crate::machine::records::ArchiveCommand;
 use crate::machine::takeover::request::Takeover;
-use crate::placement::SlotRange;
-use crate::pricing::waves::WaveChange;
 
 /// First byte of an entry and of an outcome.
 pub const FORMAT: u8 = formats::ENTRY.newest as u8;

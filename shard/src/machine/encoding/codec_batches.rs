@@ -1,15 +1,16 @@
 //! The commands that enrol, cut and bill many customers at once, to and from their messages.
 
+use reckoner_core::account::document::{Close, GRACE_HOURS_MAX, Grace};
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::id::{AccountId, CatalogueName, Slot, WaveName};
+use reckoner_core::base::packed::{Pack, Unpacker};
+use reckoner_core::base::time::CycleId;
+
 use super::wire::{self, Enrol, Profile};
 use super::wire_values::{
     account, bill_from_wire, bill_to_wire, cycle, money_from_wire, money_to_wire, posting_from_wire, posting_to_wire,
     sales_from_wire, sales_to_wire, slot, some_hash, text,
 };
-use crate::account::document::{Close, GRACE_HOURS_MAX, Grace};
-use crate::base::calendar::Calendar;
-use crate::base::id::{AccountId, CatalogueName, Slot, WaveName};
-use crate::base::packed::{Pack, Unpacker};
-use crate::base::time::CycleId;
 use crate::machine::command::{self, BilledRoot, Command};
 use crate::machine::pages::parts::{PartWriter, Parts};
 

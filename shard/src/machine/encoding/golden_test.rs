@@ -17,27 +17,31 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_core::account::document::HierarchyDocument;
+use reckoner_core::base::hash::{Hash, hex};
+use reckoner_core::base::id::{ShardId, Slot};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::content::ContentId;
+use reckoner_core::parties::profile::ProfileChange;
+use reckoner_core::placement::{SlotRange, slot_of};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::segment_writer::{HeadMode, Writer};
+use reckoner_ledger::action::{BooksCommand, SlotAction};
+use reckoner_ledger::notify::watch::WatchRule;
+use reckoner_rating::adjustments::refund::refund_under;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::body::codec::{body_hash, decode, encode};
+use reckoner_rating::invoicing::cycle::Status;
+use reckoner_rating::invoicing::kind::{Cause, OneOff, OneOffLine, Refund, Void};
+use reckoner_terms::changes::grant_request::GrantRequest;
+use reckoner_terms::changes::request::ChangeRequest;
+use reckoner_terms::document::ContractDocument;
+
 use super::codec::{Entry, decode_entry};
-use crate::account::document::HierarchyDocument;
-use crate::base::hash::{Hash, hex};
-use crate::base::id::{ShardId, Slot};
-use crate::base::money::Money;
-use crate::base::profile::ProfileChange;
-use crate::base::rules::MACHINE_VERSION;
-use crate::billing::adjustments::refund::refund_under;
-use crate::billing::body::bill::BillBody;
-use crate::billing::body::codec::{body_hash, decode, encode};
-use crate::billing::invoicing::cycle::Status;
-use crate::billing::invoicing::kind::{Cause, OneOff, OneOffLine, Refund, Void};
-use crate::books::action::{BooksCommand, SlotAction};
-use crate::books::notify::watch::WatchRule;
-use crate::contract::changes::request::ChangeRequest;
-use crate::contract::document::ContractDocument;
-use crate::contract::grant_request::GrantRequest;
 use crate::machine::command::*;
 use crate::machine::customers::amendment::NO_CONTRACT;
 use crate::machine::invoicing::billing_runs::UsageSelection;
-use crate::machine::invoicing::contents::ContentId;
 use crate::machine::moves::slot_migration_test::empty;
 use crate::machine::numbering::register::{NumberRange, Reservation, Reservations};
 use crate::machine::offboarding::request::{OffboardingAction, OffboardingRequest};
@@ -45,13 +49,10 @@ use crate::machine::record::customer::TEST_BODY_BYTES_MAX;
 use crate::machine::records::ArchiveCommand;
 use crate::machine::state::State;
 use crate::machine::takeover::request::{InheritedProducers, NumberedProducer, Takeover};
-use crate::machine::tests::test_bill_store::TestBillStore;
-use crate::machine::tests::test_node::TestNode;
-use crate::machine::tests::test_shard::*;
+use crate::machine::tests::support::test_bill_store::TestBillStore;
+use crate::machine::tests::support::test_node::TestNode;
+use crate::machine::tests::support::test_shard::*;
 use crate::machine::v3::plain_fold::DoubleFold;
-use crate::placement::{SlotRange, slot_of};
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::segment_writer::{HeadMode, Writer};
 
 /// Where the log of a version is.
 fn path(version: u32) -> String {
@@ -87,7 +88,7 @@ fn history() -> Vec<TestShard> {
     let open = |epoch, file| Command::OpenProducer { slot: home("p"), producer: producer("p"), epoch, file };
     store.shard.ok(open(None, None));
     store.shard.ok(open(Some(1), file));
-    let periods = vec![crate::base::time::Period { from: time("2024-09-01"), until: time("2025-01-01") }];
+    let periods = vec![reckoner_core::base::time::Period { from: time("2024-09-01"), until: time("2025-01-01") }];
     store.shard.ok(Command::PutDirectory { account: account("b"), root: account("acme"), periods });
 
     // Usage arrives numbered, by id and rerouted.
@@ -252,7 +253,7 @@ fn history() -> Vec<TestShard> {
     }
 
     // The slot of acme migrates to a second shard.
-    let mut other = empty(crate::usage::ids::ID_BYTES);
+    let mut other = empty(reckoner_core::usage::ids::ID_BYTES);
     let (id, slot) = (1, slot_of("acme").0);
     let slots = SlotRange { first: slot, last: slot };
     store.shard.ok(Command::FreezeSlots { id, slots });

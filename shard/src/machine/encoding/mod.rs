@@ -20,7 +20,6 @@ pub(super) mod wire_producers;
 pub mod wire_records;
 pub mod wire_state;
 pub(super) mod wire_values;
-mod wire_verdicts;
 
 #[cfg(test)]
 mod golden_test;

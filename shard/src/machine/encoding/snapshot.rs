@@ -15,25 +15,24 @@ use super::codec::{
     manifest_from_wire, manifest_to_wire, range_from_wire, range_to_wire, version_from_wire, version_to_wire,
 };
 pub use super::snapshot_rows::FORMAT;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{CatalogueName, MeterId, ShardId};
+use reckoner_core::base::rules::{FIRST_MACHINE, MACHINE_VERSION};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::SLOTS;
+use reckoner_core::usage::id_runs::IdRuns;
+
 use super::snapshot_rows::{verified, with_checksum};
 use super::snapshot_slot::{PART_ROWS, restore_slot, write_slot_with_checksums};
-use super::wire;
 use super::wire_ids::{self, run_from_wire, run_to_wire};
-use super::wire_moves;
-use super::wire_state;
 use super::wire_values::{cycle, hash, slot, text};
-use crate::base::hash::Hash;
-use crate::base::id::{CatalogueName, MeterId, ShardId};
-use crate::base::rules::{FIRST_MACHINE, MACHINE_VERSION};
-use crate::base::time::Timestamp;
-use crate::machine::metering::epochs::{Epochs, LatestEpoch};
+use super::{wire, wire_moves, wire_state};
+use crate::machine::metering::producers::epochs::{Epochs, LatestEpoch};
 use crate::machine::moves::migration_table::{ArrivingSlots, SlotMigrations};
 use crate::machine::query::View;
 use crate::machine::records::Outbox;
 use crate::machine::records::wire::OutboxPart;
 use crate::machine::state::{CatalogueVersion, Identity, LiveSlot, PendingCatalogue, State};
-use crate::placement::SLOTS;
-use crate::usage::id_runs::IdRuns;
 
 /// The section of the shard's header; slots are sections by their number.
 pub const HEADER_SECTION: u32 = SLOTS as u32;

@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
-use super::wire;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::Timestamp;
+use reckoner_rating::invoicing::cycle::{
+    BillingRun, Chain, CutCycle, Cycles, IssuedBill, Late, OffCycleBills, Phase, Unbillable,
+};
+use reckoner_rating::invoicing::schedule::ScheduleProgress;
+
 use super::wire_carried::{carried_from_wire, carried_to_wire};
-use super::wire_state;
 use super::wire_values::{
     account, balance_to_wire, balances_from_wire, cause_from_wire, cause_to_wire, cycle, hash, inputs_from_wire,
     inputs_to_wire, issued_from_wire, issued_to_wire, posting_from_wire, posting_to_wire, some_hash, text,
 };
-use crate::base::id::AccountId;
-use crate::base::time::Timestamp;
-use crate::billing::invoicing::cycle::{
-    BillingRun, Chain, CutCycle, Cycles, IssuedBill, Late, OffCycleBills, Phase, Unbillable,
-};
-use crate::billing::invoicing::schedule::ScheduleProgress;
+use super::{wire, wire_state};
 
 pub(in crate::machine) fn cycles_to_wire(cycles: &Cycles) -> wire_state::Cycles {
     wire_state::Cycles {

@@ -3,20 +3,20 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use reckoner_core::account::document::{Close, Grace, Interim};
+use reckoner_core::account::parts::{AccountParts, Parts, TermParts};
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::calendar::{Calendar, ZoneOffsetDocument};
+use reckoner_core::base::id::{CatalogueName, Currency, GroupName};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::parties::location::Location;
+use reckoner_core::parties::residence::Residence;
+use reckoner_terms::holdings::base::BaseContract;
+
 use super::wire_values::{
     account, cycle, hash, money_from_wire, money_to_wire, period_from_wire, period_to_wire, text,
 };
 use super::{wire, wire_state};
-use crate::account::document::{Close, Grace, Interim};
-use crate::account::parts::{AccountParts, Parts, TermParts};
-use crate::account::tree::Hierarchy;
-use crate::base::calendar::{Calendar, ZoneOffsetDocument};
-use crate::base::id::{CatalogueName, Currency, GroupName};
-use crate::base::location::Location;
-use crate::base::residence::Residence;
-use crate::base::time::CycleId;
-use crate::base::time::Timestamp;
-use crate::contract::holdings::base::BaseContract;
 use crate::machine::customers::contract_version::{AutomaticBills, Content, ContractVersion, SplitContent};
 use crate::machine::record::root_row::EarlierAddress;
 

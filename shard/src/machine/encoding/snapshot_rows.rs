@@ -3,22 +3,21 @@
 use std::sync::Arc;
 
 use prost::Message;
+use reckoner_core::base::id::MeterId;
+use reckoner_core::base::{formats, zigzag};
+use reckoner_core::pricing::aggregation::AGGREGATIONS;
+use reckoner_core::pricing::document::record::EachRecord;
+use reckoner_core::pricing::document::{LevelDocument, LevelRecords, LevelWeigh};
+use reckoner_core::usage::counter::SideCell;
+use reckoner_core::usage::deduplication::Producer;
+use reckoner_core::usage::numbers::{NumberRange, Numbers};
+use reckoner_core::usage::observation::{Observation, ObservationKey};
+use reckoner_core::usage::series::Dimensions;
 
 use super::wire_meters::{bucket_from_wire, bucket_to_wire, change_from_wire, change_to_wire};
 use super::wire_state;
 use super::wire_values::text;
-use crate::base::formats;
-use crate::base::id::MeterId;
-use crate::base::zigzag;
 use crate::machine::state::MeterRow;
-use crate::pricing::aggregation::AGGREGATIONS;
-use crate::pricing::document::{LevelDocument, LevelRecords, LevelWeigh};
-use crate::pricing::document_record::EachRecord;
-use crate::usage::counter::SideCell;
-use crate::usage::deduplication::Producer;
-use crate::usage::numbers::{NumberRange, Numbers};
-use crate::usage::observation::{Observation, ObservationKey};
-use crate::usage::series::Dimensions;
 
 /// First byte of a part.
 pub const FORMAT: u8 = formats::SNAPSHOT_PART.newest as u8;
@@ -139,7 +138,7 @@ pub(super) fn meter_from_wire(meter: &wire_state::Meter) -> Result<MeterRow, Str
         catalogue: meter.catalogue as u16,
         id: MeterId::new(&meter.id).map_err(text)?,
         scale: Some(meter.scale)
-            .filter(|scale| *scale <= crate::base::money::SCALE)
+            .filter(|scale| *scale <= reckoner_core::base::money::SCALE)
             .ok_or("a meter has more than 12 decimal places")?,
         bucket: bucket_from_wire(meter.bucket)?,
         changes: meter.changes.iter().map(change_from_wire).collect::<Result<_, _>>()?,

@@ -3,20 +3,27 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_core::base::id::{AccountId, CatalogueName, ProducerId};
+use reckoner_core::base::packed::{Pack, Unpacker};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::usage::counter::{LANES, Meta, SideCell, SideKey};
+use reckoner_core::usage::deduplication::{Deduplication, DepartedProducers};
+use reckoner_core::usage::ids::IdEntry;
+use reckoner_core::usage::last_totals::LastTotals;
+use reckoner_core::usage::observation::Join;
+use reckoner_core::usage::segment::Definition;
+use reckoner_core::usage::series::SeriesIndex;
+use reckoner_ledger::storage::slot_books::SlotBooks;
+
 use super::snapshot_rows::{
     cell_from_wire, cell_to_wire, dimensions_from_wire, dimensions_to_wire, meter_from_wire, meter_to_wire,
     observation_from_wire, observation_to_wire, producer_from_wire, producer_to_wire, with_checksum,
 };
-use super::wire;
 use super::wire_ids::{mark_from_wire, mark_to_wire, read_queues, run_from_wire, run_to_wire, write_queues};
-use super::wire_state;
 use super::wire_values::{account, cycle, file_from_wire, file_to_wire, period_from_wire, period_to_wire, slot, text};
-use crate::base::id::{AccountId, CatalogueName, ProducerId};
-use crate::base::packed::{Pack, Unpacker};
-use crate::base::time::Timestamp;
-use crate::books::storage::slot_books::SlotBooks;
+use super::{wire, wire_state};
 use crate::machine::authorization::holds::HoldTable;
-use crate::machine::customers::profile_table::ProfileTable;
+use crate::machine::customers::profiles::table::ProfileTable;
 use crate::machine::moves::level_outbox::LevelOutbox;
 use crate::machine::moves::transfer_table::Transfers;
 use crate::machine::numbering::register::NumberRegister;
@@ -24,13 +31,6 @@ use crate::machine::pages::page_entry::PageEntry;
 use crate::machine::record::snapshot::{read_records, write_records};
 use crate::machine::state::{FrozenCounters, Home, LiveSlot, SlotData, UndatedUsage};
 use crate::machine::v3;
-use crate::usage::counter::{LANES, Meta, SideCell, SideKey};
-use crate::usage::deduplication::{Deduplication, DepartedProducers};
-use crate::usage::ids::IdEntry;
-use crate::usage::last_totals::LastTotals;
-use crate::usage::observation::Join;
-use crate::usage::segment::Definition;
-use crate::usage::series::SeriesIndex;
 
 /// Rows of one list in one part: parts stay below about a megabyte.
 pub(in crate::machine) const PART_ROWS: usize = 8_192;

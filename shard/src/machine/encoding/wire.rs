@@ -5,7 +5,7 @@ use prost::{Message, Oneof};
 
 use super::wire_causes::{OneOff, Void};
 pub use super::wire_moves::{ActivateCatalogue, HoldCatalogue, SlotRange};
-pub use super::wire_verdicts::{BatchVerdict, Refusal, SegmentVerdict, VerdictRange};
+pub use reckoner_core::usage::verdict_wire::{BatchVerdict, Refusal, SegmentVerdict, VerdictRange};
 
 #[derive(Clone, PartialEq, Message)]
 pub struct Commands {
@@ -114,7 +114,6 @@ pub mod command {
 }
 
 #[derive(Clone, PartialEq, Message)]
-#[non_exhaustive]
 pub struct WrappedCommand {
     #[prost(string, tag = "1")]
     pub root: String,
@@ -158,7 +157,7 @@ pub struct Enrol {
     pub days: Vec<u8>,
     /// Empty, or one for each name.
     #[prost(message, repeated, tag = "45")]
-    pub profiles: Vec<crate::base::profile::ProfileChange>,
+    pub profiles: Vec<reckoner_core::parties::profile::ProfileChange>,
     #[prost(bool, tag = "46")]
     pub is_start_implied: bool,
     /// A calendar as a snapshot has it. Empty for UTC.
@@ -174,7 +173,7 @@ pub struct UpdateProfile {
     #[prost(string, tag = "1")]
     pub root: String,
     #[prost(message, required, boxed, tag = "2")]
-    pub change: Box<crate::base::profile::ProfileChange>,
+    pub change: Box<reckoner_core::parties::profile::ProfileChange>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use prost::Message;
+use reckoner_core::base::time::Timestamp;
+use reckoner_rating::invoicing::cycle;
 
 use super::wire::{Inputs, Posting};
 use super::wire_values::{
     self, balance_to_wire, balances_from_wire, hash, inputs_from_wire, inputs_to_wire, posting_from_wire,
     posting_to_wire,
 };
-use crate::base::time::Timestamp;
-use crate::billing::invoicing::cycle;
 
 /// The balances and yearly tiers that later cycles need of the stored ones.
 #[derive(Clone, PartialEq, Message)]

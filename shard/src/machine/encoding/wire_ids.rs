@@ -2,15 +2,15 @@
 //! a batch of usage. Fields are only ever added.
 
 use prost::Message;
+use reckoner_core::placement::SlotRange;
+use reckoner_core::usage::id_runs::{
+    self, IdFindings, RUN_ENTRY_BYTES, RUN_STATE_BYTES, decode_entry, encode_entry, encode_state, with_state,
+};
+use reckoner_core::usage::ids::{RecentId, RecordState};
+use reckoner_core::usage::recent_ids::{self, RecentIds};
 
 use super::wire_values::{hash, slot};
 use crate::machine::command::UsageNotes;
-use crate::placement::SlotRange;
-use crate::usage::id_runs::{
-    self, IdFindings, RUN_ENTRY_BYTES, RUN_STATE_BYTES, decode_entry, encode_entry, encode_state, with_state,
-};
-use crate::usage::ids::{RecentId, RecordState};
-use crate::usage::recent_ids::{self, RecentIds};
 
 /// An entry as in a run, then its usage time in seconds (u32, little endian).
 const ID_BYTES: usize = RUN_ENTRY_BYTES + 4;

@@ -1,9 +1,8 @@
 //! The stored form of a meter's buckets and versions.
 
 use prost::Message;
-
-use crate::pricing::document::Bucket;
-use crate::pricing::meter_versions;
+use reckoner_core::pricing::document::Bucket;
+use reckoner_core::pricing::versions::meters;
 
 /// The difference between two consecutive versions of a meter.
 #[derive(Clone, PartialEq, Message)]
@@ -17,7 +16,7 @@ pub struct MeterChange {
     pub added_attributes: Vec<String>,
 }
 
-pub(super) fn change_to_wire(change: &meter_versions::MeterChange) -> MeterChange {
+pub(super) fn change_to_wire(change: &meters::MeterChange) -> MeterChange {
     MeterChange {
         since: change.since,
         bucket_before: bucket_to_wire(change.bucket_before),
@@ -25,8 +24,8 @@ pub(super) fn change_to_wire(change: &meter_versions::MeterChange) -> MeterChang
     }
 }
 
-pub(super) fn change_from_wire(change: &MeterChange) -> Result<meter_versions::MeterChange, String> {
-    Ok(meter_versions::MeterChange {
+pub(super) fn change_from_wire(change: &MeterChange) -> Result<meters::MeterChange, String> {
+    Ok(meters::MeterChange {
         since: change.since,
         bucket_before: bucket_from_wire(change.bucket_before)?,
         added_attributes: change.added_attributes.iter().map(|name| name.as_str().into()).collect(),

@@ -2,32 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, Currency, Slot};
+use reckoner_core::base::money::{Money, Quantity, Rate};
+use reckoner_core::base::rules::{machine_from_wire, machine_to_wire};
+use reckoner_core::base::time::{CycleId, Period, Timestamp};
+use reckoner_core::parties::location::Location;
+use reckoner_core::parties::party::BillToDocument;
+use reckoner_core::parties::residence::Residence;
+use reckoner_rating::invoicing::cycle::{BillHash, Inputs, IssuedBill, Posting};
+use reckoner_rating::invoicing::kind::{Cause, CreditedUsage, Kind, OneOff, OneOffLine, Refund, Void};
+use reckoner_terms::balance::BalanceKey;
+
 use super::{wire, wire_causes};
-use crate::base::hash::Hash;
-use crate::base::id::{AccountId, Currency, Slot};
-use crate::base::location::Location;
-use crate::base::money::{Money, Quantity, Rate};
-use crate::base::party::BillToDocument;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::residence::Residence;
-use crate::base::rules::{machine_from_wire, machine_to_wire};
-use crate::base::time::{CycleId, Period, Timestamp};
-use crate::billing::invoicing::cycle::{BillHash, Inputs, IssuedBill, Posting};
-use crate::billing::invoicing::kind::{Cause, CreditedUsage, Kind, OneOff, OneOffLine, Refund, Void};
-use crate::contract::balance::BalanceKey;
 use crate::machine::command::FileProgress;
-
-pub(in crate::machine) fn refusal_to_wire(refusal: &Refusal) -> wire::Refusal {
-    wire::Refusal { reason: refusal.reason.number().into(), detail: refusal.detail.clone() }
-}
-
-pub(in crate::machine) fn refusal_from_wire(refusal: wire::Refusal) -> Result<Refusal, String> {
-    let reason = u8::try_from(refusal.reason).ok().and_then(Reason::from_number);
-    Ok(Refusal {
-        reason: reason.ok_or("a rejection has a reason code that this binary does not recognise")?,
-        detail: refusal.detail,
-    })
-}
 
 pub(in crate::machine) fn file_to_wire(file: &FileProgress) -> wire::FileProgress {
     wire::FileProgress { lines: file.lines, digest: file.digest.to_vec() }

@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, Rules, supports};
+use reckoner_core::base::time::CycleId;
+use reckoner_rating::invoicing::cycle::Inputs;
+use reckoner_terms::document::ContractDocument;
+
 use super::run_inputs::RunContext;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::Rules;
-use crate::base::rules::{Feature, supports};
-use crate::base::time::CycleId;
-use crate::billing::invoicing::cycle::Inputs;
-use crate::contract::document::ContractDocument;
 use crate::machine::command::Done;
 use crate::machine::customers::amendment::{check_newer_fields, document_of, needs_upgrade};
 use crate::machine::customers::catalogues::check_not_pending;

@@ -5,26 +5,24 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::Message;
+use reckoner_core::base::formats;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::text::compare_texts;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::catalogue::{Catalogue, MeterIndex};
+use reckoner_core::pricing::document::{Aggregation, Bucket};
+use reckoner_core::usage::counter::SideCell;
+use reckoner_core::usage::day_log;
+use reckoner_core::usage::observation::{Entry, Join, Observation, ObservationKey, entries_of, joined};
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_rating::invoicing::cycle::Status;
 use smallvec::SmallVec;
 
 use super::fold_source::FoldCounter;
-use crate::base::formats;
-use crate::base::id::AccountId;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::text::compare_texts;
-use crate::base::time::CycleId;
-use crate::billing::invoicing::cycle::Status;
-use crate::machine::encoding::snapshot_rows;
-use crate::machine::encoding::wire_state;
-use crate::machine::encoding::wire_values;
+use crate::machine::encoding::{snapshot_rows, wire_state, wire_values};
 use crate::machine::query::View;
 use crate::machine::state::{RootRow, SlotData, join_of};
-use crate::pricing::catalogue::{Catalogue, MeterIndex};
-use crate::pricing::document::{Aggregation, Bucket};
-use crate::usage::counter::SideCell;
-use crate::usage::day_log;
-use crate::usage::observation::{Entry, Join, Observation, ObservationKey, entries_of, joined};
-use crate::usage::series::SeriesKey;
 
 /// First field of an archive.
 pub const ARCHIVE_FORMAT: u32 = formats::ARCHIVE.newest;

@@ -4,20 +4,21 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::body::codec::Encoder;
+use reckoner_rating::fold::ExpandedTerms;
+use reckoner_rating::fold_memory::FoldMemory;
+use reckoner_rating::input::{FoldError, FoldInput};
+use reckoner_rating::invoicing::kind::Cause;
+use reckoner_terms::contract::Contract;
+
 use super::cycle_terms::CycleTerms;
 use super::fold_source::{FoldSource, RunDocuments};
 use super::shared_terms_cache::TermsCache;
-use crate::base::hash::Hash;
-use crate::base::refusal::Refusal;
-use crate::billing::body::bill::BillBody;
-use crate::billing::body::codec::Encoder;
-use crate::billing::fold::ExpandedTerms;
-use crate::billing::fold_memory::FoldMemory;
-use crate::billing::input::{FoldError, FoldInput};
-use crate::billing::invoicing::kind::Cause;
-use crate::contract::terms::Contract;
 use crate::machine::state::{Blobs, ContractVersion};
-use crate::pricing::catalogue::Catalogue;
 
 #[derive(Default)]
 pub struct BatchRater {
@@ -42,7 +43,7 @@ impl BatchRater {
         source.documents_with(cause, documents, &mut |input| self.fold(input))
     }
 
-    /// As [`crate::billing::fold::fold`].
+    /// As [`reckoner_rating::fold::fold`].
     pub(in crate::machine) fn fold(&mut self, input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
         match self.terms.get_mut().latest().filter(|prepared| prepared.fits(input)) {
             Some(prepared) => prepared.fold(input, &mut self.memory),

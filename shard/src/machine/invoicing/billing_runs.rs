@@ -1,25 +1,25 @@
 //! Bills outside a close, as commands: a billing run fixes what is known of a cycle at one entry, until its bills are
-//! agreed on. The rules are those of `billing::billing_run`.
+//! agreed on. The rules are those of `invoicing::billing_run` in rating.
 
 use std::sync::Arc;
 
 use prost::Message;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::invoicing::cycle::{BillingRun, Phase};
+use reckoner_rating::invoicing::kind::{Cause, Kind};
+use reckoner_terms::document::ContractDocument;
 
 use super::archive::{archive, read_archive, with_late};
 use super::fold_source::{FoldCounter, FoldSource, NoSource};
 use super::run_inputs::RunContext;
-use crate::base::hash::Hash;
-use crate::base::id::AccountId;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::cycle::{BillingRun, Phase};
-use crate::billing::invoicing::kind::{Cause, Kind};
-use crate::contract::document::ContractDocument;
 use crate::machine::command::{Done, Effect};
 use crate::machine::encoding::wire_state;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, FrozenCounters, LiveSlot, RootRow, SlotData, State};
-use crate::pricing::catalogue::Catalogue;
 
 /// The index of a run that is only previewed. It has no log entry, and reads the current counters.
 const PREVIEW: u64 = u64::MAX;

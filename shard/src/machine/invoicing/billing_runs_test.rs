@@ -1,18 +1,18 @@
 //! Interim bills and corrections through the whole machine: what is billed, numbered, and what all bills of a
 //! cycle come to.
 
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::invoicing::kind::Cause;
+use reckoner_terms::balance::BalanceKey;
 use serde_json::{Value, json};
 
 use super::billing_runs::UsageSelection;
-use crate::base::money::Money;
-use crate::base::refusal::Reason;
-use crate::billing::body::bill::BillBody;
-use crate::billing::invoicing::kind::Cause;
-use crate::contract::balance::BalanceKey;
 use crate::machine::command::Command;
-use crate::machine::tests::test_bill_store::{TestBillStore, money};
-use crate::machine::tests::test_shard::{TestShard, account, cycle, document, time, yearly_list};
-use crate::pricing::catalogue::Catalogue;
+use crate::machine::tests::support::test_bill_store::{TestBillStore, money};
+use crate::machine::tests::support::test_shard::{TestShard, account, cycle, document, time, yearly_list};
 
 #[test]
 fn a_cycle_billed_in_parts_comes_to_the_same_as_at_once() {

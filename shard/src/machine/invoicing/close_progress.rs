@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::base::time::{CycleId, Timestamp};
+use reckoner_core::base::time::{CycleId, Timestamp};
+
 use crate::machine::record::customer::Customer;
 use crate::machine::record::standings::{CloseStage, CycleStanding};
 use crate::machine::state::SlotData;

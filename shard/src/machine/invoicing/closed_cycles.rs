@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_core::base::time::CycleId;
+use reckoner_rating::invoicing::cycle::Phase;
+use reckoner_rating::invoicing::history::CLOSING_RECORD;
+
 use super::contents::emit;
 use super::history::{PAGE_BYTES, amendments_to_wire, store_records};
-use crate::base::time::CycleId;
-use crate::billing::invoicing::cycle::Phase;
-use crate::billing::invoicing::history::CLOSING_RECORD;
 use crate::machine::command::{BilledRoot, Effect};
 use crate::machine::encoding::wire_pages::HistoryPage;
 use crate::machine::pages::row_writer::{NewRow, RowWriter};

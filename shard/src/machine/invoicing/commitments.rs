@@ -1,10 +1,11 @@
 //! Takes the inputs of a commitment's burn-down and of its early end out of a view.
 
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::CycleId;
+use reckoner_terms::contract::{Contract, Mechanism};
+
 use super::fold_source::{FoldSource, NoSource};
-use crate::base::id::AccountId;
-use crate::base::refusal::Refusal;
-use crate::base::time::CycleId;
-use crate::contract::terms::{Contract, Mechanism};
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, ContractVersion};
 

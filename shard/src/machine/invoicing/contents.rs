@@ -4,58 +4,19 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::hash::Hash;
-use crate::base::id::Slot;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::CycleId;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::content::ContentId;
+use reckoner_core::usage::id_runs::ID_RUN_SLOT;
+
 use crate::machine::command::Effect;
 use crate::machine::query::View;
 use crate::machine::records::Block;
-use crate::usage::id_runs::{ID_RUN_SLOT, IdRun, time_of};
-
-/// Names a bill's body, an archive of counters, a page of history or a run of ids. They are kept in this order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ContentId {
-    pub cycle: CycleId,
-    /// The root's.
-    pub slot: Slot,
-    /// blake3 of the bytes.
-    pub hash: Hash,
-}
 
 /// Reads a page of history or a stored body from this node's disk, if it is there.
 pub type PageReader<'a> = &'a dyn Fn(&ContentId) -> Option<Vec<u8>>;
-
-impl ContentId {
-    /// Bytes of an id.
-    pub const BYTES: usize = 38;
-
-    /// A run is filed under the month in which it was sealed.
-    pub fn of_id_run(run: &IdRun) -> ContentId {
-        ContentId { cycle: time_of(run.sealed_at).cycle(), slot: ID_RUN_SLOT, hash: run.hash }
-    }
-
-    pub fn is_id_run(&self) -> bool {
-        self.slot == ID_RUN_SLOT
-    }
-
-    /// As it travels between nodes and stands in backups: cycle (4 bytes) and slot (2), big endian, and the hash.
-    pub fn to_bytes(&self) -> [u8; Self::BYTES] {
-        let mut bytes = [0; Self::BYTES];
-        bytes[..4].copy_from_slice(&self.cycle.ordinal().to_be_bytes());
-        bytes[4..6].copy_from_slice(&self.slot.0.to_be_bytes());
-        bytes[6..].copy_from_slice(&self.hash);
-        bytes
-    }
-
-    /// Reads what [`ContentId::to_bytes`] wrote; `None` for anything else.
-    pub fn from_bytes(bytes: &[u8]) -> Option<ContentId> {
-        let (cycle, rest) = bytes.split_first_chunk::<4>()?;
-        let (slot, hash) = rest.split_first_chunk::<2>()?;
-        let cycle = CycleId::from_ordinal(u32::from_be_bytes(*cycle))?;
-        Some(ContentId { cycle, slot: Slot(u16::from_be_bytes(*slot)), hash: hash.try_into().ok()? })
-    }
-}
 
 impl Block {
     /// The id of a sealed block's bytes.

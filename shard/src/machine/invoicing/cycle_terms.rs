@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::parties::party::BillToDocument;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_terms::contract::Contract;
 use serde_json::Value;
 
-use crate::base::hash::Hash;
-use crate::base::party::BillToDocument;
-use crate::base::refusal::Refusal;
-use crate::base::time::CycleId;
-use crate::contract::terms::Contract;
 use crate::machine::customers::contract_version::ContractVersion;
-use crate::machine::customers::cycle_address::CycleAddress;
+use crate::machine::customers::profiles::cycle_address::CycleAddress;
 use crate::machine::record::root_row::RootRow;
-use crate::pricing::catalogue::Catalogue;
 
 /// A customer's contract version and the shared terms of its catalogue, before they are merged.
 #[derive(Clone, Copy)]

@@ -1,28 +1,29 @@
-//! The steps of a close, as commands: cut, then billed. The rules are those of `billing::cycle`.
+//! The steps of a close, as commands: cut, then billed. The rules are those of `invoicing::cycle` in rating.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::closed_cycles::Close;
-use crate::base::hash::Hash;
-use crate::base::id::{AccountId, Slot};
-use crate::base::money::Money;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::billing_run::BillingRunResult;
-use crate::billing::invoicing::cycle::{
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::document::LevelRecords;
+use reckoner_ledger::ledger::Reversal;
+use reckoner_rating::invoicing::billing_run::BillingRunResult;
+use reckoner_rating::invoicing::cycle::{
     CutRequest, CycleBills, Cycles, Inputs, IssuedBill, OffCycleBills, Phase, Posting,
 };
-use crate::books::ledger::Reversal;
-use crate::contract::balance::BalanceKey;
+use reckoner_terms::balance::BalanceKey;
+
+use super::closed_cycles::Close;
 use crate::machine::command::{BilledRoot, Done, Effect};
 use crate::machine::customers::catalogues::check_not_pending;
 use crate::machine::metering::compact::compact_if_idle;
 use crate::machine::numbering::selection::NumberRules;
 use crate::machine::receivables::bookkeeping::{Bookkeeper, NewBills};
 use crate::machine::state::{LiveSlot, SlotData, State, unknown_root};
-use crate::pricing::document::LevelRecords;
 
 impl State {
     /// A rejection or an internal error concerns only its own customer.

@@ -9,19 +9,20 @@ use xxhash_rust::xxh3::Xxh3;
 
 #[cfg(test)]
 use super::timetable::Timetable;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, CatalogueName, Slot};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, DAY, HOUR, MINUTE, Timestamp};
+use reckoner_core::placement::{SLOTS, slot_of};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::invoicing::billing_run::Plan;
+use reckoner_rating::invoicing::cycle::newest_counting;
+use reckoner_rating::invoicing::kind::Cause;
+
 use super::timetable::{FOLDING, NEVER, NOW};
-use crate::base::hash::Hash;
-use crate::base::id::{AccountId, CatalogueName, Slot};
-use crate::base::money::Money;
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, DAY, HOUR, MINUTE, Timestamp};
-use crate::billing::invoicing::billing_run::Plan;
-use crate::billing::invoicing::cycle::newest_counting;
-use crate::billing::invoicing::kind::Cause;
 use crate::machine::record::standings::CycleStanding;
 use crate::machine::state::{CatalogueVersion, LiveSlot, RootRow, SlotData, State, governing};
-use crate::placement::{SLOTS, slot_of};
-use crate::pricing::catalogue::Catalogue;
 
 /// What can be done for a cycle now.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -325,7 +326,6 @@ impl State {
     }
 
     /// Lets the next checks for due work take up only `max` idle customers. Returns the rest of the previous limit.
-    #[doc(hidden)]
     pub fn limit_due_work(&mut self, max: Option<usize>) -> Option<usize> {
         std::mem::replace(&mut self.due_budget, max)
     }

@@ -3,35 +3,35 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::account::tree::Hierarchy;
-use crate::base::hash::Hash;
-use crate::base::money::Money;
-use crate::base::refusal::Refusal;
-use crate::base::rules::{Feature, Rules, supports};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::annual::year_terms::YearTerms;
-use crate::billing::body::bill::{BillBody, postings};
-use crate::billing::body::codec::{body_hash, encode};
-use crate::billing::fold::fold;
-use crate::billing::input::{Counter, FoldError, FoldInput};
-use crate::billing::invoicing::credited_usage::check_credited_usage;
-use crate::billing::invoicing::cycle::Cycles;
-use crate::billing::invoicing::cycle::{BillHash, post};
-use crate::billing::invoicing::difference::after;
-use crate::billing::invoicing::kind::{Cause, Kind, Void};
-use crate::billing::invoicing::run_documents::{Fold, RatingRun};
-use crate::billing::invoicing::stated_order::check_stated_order;
-use crate::billing::invoicing::top_up::top_up_invoices;
-use crate::billing::invoicing::undecided_tax::check_tax_addresses;
-use crate::billing::invoicing::void::credit_note;
-use crate::billing::standing::entitlements::CurrentEntitlements;
-use crate::contract::balance::BalanceKey;
-use crate::contract::terms::Contract;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::rules::{Feature, Rules, supports};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::catalogue::{Catalogue, MeterIndex};
+use reckoner_core::pricing::document::pool::PoolPeriod;
+use reckoner_core::usage::observation::Entry;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_rating::annual::year_terms::YearTerms;
+use reckoner_rating::body::bill::{BillBody, postings};
+use reckoner_rating::body::codec::{body_hash, encode};
+use reckoner_rating::fold::fold;
+use reckoner_rating::input::{Counter, FoldError, FoldInput};
+use reckoner_rating::invoicing::credited_usage::check_credited_usage;
+use reckoner_rating::invoicing::cycle::{BillHash, Cycles, post};
+use reckoner_rating::invoicing::difference::after;
+use reckoner_rating::invoicing::kind::{Cause, Kind, Void};
+use reckoner_rating::invoicing::run_documents::{Fold, RatingRun};
+use reckoner_rating::invoicing::stated_order::check_stated_order;
+use reckoner_rating::invoicing::top_up::top_up_invoices;
+use reckoner_rating::invoicing::undecided_tax::check_tax_addresses;
+use reckoner_rating::invoicing::void::credit_note;
+use reckoner_rating::standing::entitlements::CurrentEntitlements;
+use reckoner_terms::balance::BalanceKey;
+use reckoner_terms::contract::Contract;
+
 use crate::machine::state::CatalogueVersion;
-use crate::pricing::catalogue::{Catalogue, MeterIndex};
-use crate::pricing::document_pool::PoolPeriod;
-use crate::usage::observation::Entry;
-use crate::usage::series::SeriesKey;
 
 /// A counter as a fold takes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -126,7 +126,6 @@ impl FoldSource {
     }
 
     /// Leaves in `earlier` only the bills that balances depend on, which is usually none.
-    #[doc(hidden)]
     pub fn narrow_to_balances(&mut self, cycles: &Cycles) {
         let (contract, calendar) = (self.contract.as_ref(), &self.hierarchy.calendar);
         let is_converted = |bill: &BillHash| {
@@ -140,7 +139,6 @@ impl FoldSource {
     }
 
     /// Whether authorizations depend on the customer's balances.
-    #[doc(hidden)]
     pub fn has_unfunded_cap(&self, now: Timestamp) -> bool {
         let contract = self.contract.as_ref().map(|rated| &*rated.contract);
         CurrentEntitlements::at((contract, &self.catalogue, &self.hierarchy), self.cycle, now).has_unfunded_cap()
@@ -156,7 +154,6 @@ impl FoldSource {
     }
 
     /// The postings of its next `bills`, for the source of a later cycle.
-    #[doc(hidden)]
     pub fn expected_postings(&self, bills: &[BillBody]) -> ExpectedPostings {
         let brought = postings(bills).into_iter().map(|posting| (posting.balance, posting.amount)).collect();
         let terms = YearTerms { first: self.cycle, catalogue: self.catalogue.clone(), brought };
@@ -170,7 +167,6 @@ impl FoldSource {
     }
 
     /// The same for bills that replace some `voided` documents, without the credit notes that are issued with them.
-    #[doc(hidden)]
     pub fn bills_replacing(&self, earlier: &[BillBody], voided: &[BillBody]) -> Result<Vec<BillBody>, FoldError> {
         let void = voided.first().map(|bill| Void::new(bill.payer.clone(), 0, String::new()));
         let documents = self.rate(earlier, void.as_ref().map(|void| (void, voided)), &mut fold)?;
@@ -226,7 +222,6 @@ impl FoldSource {
     }
 
     /// The invoices of the top-ups that the `earlier` documents have not charged.
-    #[doc(hidden)]
     pub fn top_up_invoices(&self, earlier: &[BillBody]) -> Result<Vec<BillBody>, FoldError> {
         let bills = earlier.iter().filter(|bill| bill.refund.is_none());
         let hashes = Vec::from_iter(bills.map(|bill| (&bill.payer, body_hash(&encode(bill)))));
@@ -292,6 +287,6 @@ pub enum NoSource {
     #[error(transparent)]
     Refused(#[from] Refusal),
     /// The blob is not here yet.
-    #[error("the catalogue with hash {} is missing on this node; fetch it from a peer", crate::base::hash::hex(.0))]
+    #[error("the catalogue with hash {} is missing on this node; fetch it from a peer", reckoner_core::base::hash::hex(.0))]
     BlobMissing(Hash),
 }

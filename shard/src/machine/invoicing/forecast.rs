@@ -4,20 +4,21 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::invoicing::cycle::{Cycles, Phase};
+
 use super::archive::read_archive;
 use super::batch_rater::BatchRater;
 use super::cycle_terms::CycleTerms;
 use super::fold_source::{ExpectedPostings, FoldSource};
 use super::history::read_record;
-use crate::base::hash::Hash;
-use crate::base::time::CycleId;
-use crate::billing::body::bill::BillBody;
-use crate::billing::invoicing::cycle::{Cycles, Phase};
 use crate::machine::pages::issued_month::IssuedMonth;
 use crate::machine::query::View;
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{Blobs, RootRow, SlotData};
-use crate::pricing::catalogue::Catalogue;
 
 /// A customer with more series would hold up the report.
 const SERIES_MAX: u32 = 1_024;

@@ -1,32 +1,32 @@
 //! Pages of history: the records of one cycle that hierarchies of one slot stored together. A slot names its pages by
 //! hash, and each page holds or names the bills and archives of its records.
-//! Pages lie beside the bills; the rules are those of `billing::history`.
+//! Pages lie beside the bills; the rules are those of `reckoner_rating::invoicing::history`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::Message;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::content::ContentId;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::notify::event::{Event, EventKind};
+use reckoner_ledger::notify::feed::FeedEntry;
+use reckoner_ledger::storage::page::StoredPayments;
+use reckoner_ledger::storage::payer_table::PayerKey;
+use reckoner_rating::invoicing::cycle::{Cycles, IssuedBill, Phase};
+use reckoner_rating::invoicing::history::CLOSING_RECORD;
+use reckoner_rating::invoicing::kind::Kind;
 
 use super::archive::archive;
-use super::contents::{ContentId, emit, unreadable};
+use super::contents::{emit, unreadable};
 use super::fold_source::NoSource;
-use crate::base::hash::Hash;
-use crate::base::id::AccountId;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::CycleId;
-use crate::billing::invoicing::cycle::{Cycles, IssuedBill, Phase};
-use crate::billing::invoicing::history::CLOSING_RECORD;
-use crate::billing::invoicing::kind::Kind;
-use crate::books::day::Day;
-use crate::books::notify::event::{Event, EventKind};
-use crate::books::notify::feed::FeedEntry;
-use crate::books::storage::page::StoredPayments;
-use crate::books::storage::payer_table::PayerKey;
 use crate::machine::command::{Done, Effect, StoredCycle};
 use crate::machine::encoding::snapshot_cycles::{cycles_from_wire, cycles_to_wire};
 use crate::machine::encoding::snapshot_root::{contract_from_wire, contract_to_wire};
-use crate::machine::encoding::wire_pages;
-use crate::machine::encoding::wire_state;
+use crate::machine::encoding::{wire_pages, wire_state};
 use crate::machine::pages::closed_rows::{ClosedRow, ClosedRows};
 use crate::machine::pages::page_entry::ANY_CUSTOMERS;
 use crate::machine::pages::page_list::PageSearch;
@@ -157,20 +157,6 @@ impl HistoryPage {
         let Some(page) = &self.0.closed else { return Ok(Vec::new()) };
         let rows = ClosedRows::of(page).map_err(unreadable)?;
         rows.all().map_err(unreadable)?.into_iter().map(read).collect()
-    }
-}
-
-impl Cycles {
-    /// The bodies and archives of a cycle that is in memory.
-    pub(in crate::machine) fn contents_of(&self, cycle: CycleId) -> impl Iterator<Item = Hash> {
-        let closed = self.find(cycle).and_then(|cut| match &cut.phase {
-            Phase::Closing => None,
-            Phase::Issued { bills, archive } => Some((bills, Some(*archive))),
-        });
-        let off_cycle = self.off_cycle_of(cycle);
-        let made = closed.into_iter().chain(off_cycle.map(|own_run| (&own_run.bills, own_run.archive)));
-        let late = self.find(cycle).into_iter().flat_map(|cut| cut.late_archives.iter().copied());
-        made.flat_map(|(bills, archive)| bills.iter().map(|bill| bill.body_hash).chain(archive)).chain(late)
     }
 }
 

@@ -1,13 +1,14 @@
 //! Old cycles leave memory and come back, and no bill notices.
 
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::placement::slot_of;
+use reckoner_rating::invoicing::kind::{Cause, Refund};
+
 use super::due::DueStep;
 use super::history::named_by_page;
-use crate::base::refusal::Reason;
-use crate::billing::invoicing::kind::{Cause, Refund};
 use crate::machine::command::{Command, Done};
-use crate::machine::tests::test_bill_store::{TestBillStore, money};
-use crate::machine::tests::test_shard::{account, cycle};
-use crate::placement::slot_of;
+use crate::machine::tests::support::test_bill_store::{TestBillStore, money};
+use crate::machine::tests::support::test_shard::{account, cycle};
 
 /// Closes so many more months of 1,000 bytes at a cent, and stores what may be stored.
 fn live(store: &mut TestBillStore, months: usize) {

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::money::Money;
-use crate::base::time::CycleId;
-use crate::billing::invoicing::cycle::{Cycles, post};
-use crate::contract::balance::{BalanceKey, BalanceKind};
-use crate::contract::terms::Contract;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::CycleId;
+use reckoner_rating::invoicing::cycle::{Cycles, post};
+use reckoner_terms::balance::{BalanceKey, BalanceKind};
+use reckoner_terms::contract::Contract;
+
 use crate::machine::state::RootRow;
 
 impl RootRow {

@@ -8,7 +8,6 @@ pub mod close_progress;
 mod closed_cycles;
 mod commitments;
 pub mod contents;
-#[doc(hidden)]
 pub mod cycle_terms;
 pub mod cycles;
 pub mod due;

@@ -2,20 +2,21 @@
 
 use std::sync::Arc;
 
-use crate::base::id::AccountId;
-use crate::base::refusal::Refusal;
-use crate::base::time::{DAY, Timestamp};
-use crate::billing::invoicing::billing_run::Plan;
-use crate::billing::invoicing::kind::Cause;
-use crate::contract::subscription::{SubscribedItem, Subscription};
-use crate::contract::terms::Mechanism;
-use crate::contract::timeline::{PhaseStatus, timeline};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::{DAY, Timestamp};
+use reckoner_core::pricing::anchor::Anchor;
+use reckoner_core::pricing::catalogue::{Catalogue, Fee};
+use reckoner_core::pricing::document::fee::{FeeDue, FeePeriod};
+use reckoner_rating::invoicing::billing_run::Plan;
+use reckoner_rating::invoicing::kind::Cause;
+use reckoner_terms::contract::Mechanism;
+use reckoner_terms::subscriptions::subscription::{SubscribedItem, Subscription};
+use reckoner_terms::subscriptions::timeline::{PhaseStatus, timeline};
+
 use crate::machine::customers::amendment::CatalogueOf;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, RootRow};
-use crate::pricing::anchor::Anchor;
-use crate::pricing::catalogue::{Catalogue, Fee};
-use crate::pricing::document_fee::{FeeDue, FeePeriod};
 
 impl RootRow {
     /// The local day up to which everything that the current contract version buys is billed, counted from 1970.
@@ -101,7 +102,6 @@ impl RootRow {
 
 impl View {
     /// Whether the bill of a purchase is due at `now`, or is being made.
-    #[doc(hidden)]
     pub fn has_pending_purchase(&self, root: &AccountId, now: Timestamp, blobs: &dyn Blobs) -> Result<bool, Refusal> {
         let row = self.root_row(root)?;
         let due = || row.cycles.run_due(row.plan_with(now, &self.catalogue_lookup(&row, blobs)).0, now);
@@ -110,7 +110,6 @@ impl View {
     }
 
     /// Whether a customer's terms have changed since its last purchase run.
-    #[doc(hidden)]
     pub fn has_changed_since_purchases(&self, root: &AccountId, now: Timestamp) -> bool {
         self.root(root).is_ok_and(|customer| customer.row().purchases_checked_on(now).is_none())
     }

@@ -3,18 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::base::id::CatalogueName;
-use crate::base::party::BillToDocument;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, Rules, supports};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::cycle::{BillingRun, Inputs, Step};
-use crate::billing::invoicing::kind::{Cause, OneOff, Void};
-use crate::contract::document::ClauseDocument;
-use crate::contract::past_grants::GrantKey;
+use reckoner_core::base::id::CatalogueName;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, Rules, supports};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::parties::party::BillToDocument;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::order::bits_of;
+use reckoner_rating::invoicing::cycle::{BillingRun, Inputs, Step};
+use reckoner_rating::invoicing::kind::{Cause, OneOff, Void};
+use reckoner_terms::changes::past_grants::GrantKey;
+use reckoner_terms::document::ClauseDocument;
+
+use crate::machine::customers::profiles::cycle_address::CycleAddress;
 use crate::machine::state::{Blobs, CatalogueVersion, RootRow, governing};
-use crate::pricing::catalogue::Catalogue;
-use crate::pricing::order::bits_of;
 
 /// The parts of a shard that a run depends on besides its customer.
 #[derive(Clone, Copy)]
@@ -112,7 +114,8 @@ impl RunContext<'_> {
             self.blobs.catalogue(&inputs.catalogue_hash).filter(|_| cause.takes_late_usage() && !interim)
         {
             let own = row.contracts.iter().find(|version| inputs.contract == Some((version.version, version.hash)));
-            inputs.set_address(row.deciding_address(cycle, (own, inputs.address()), &catalogue.shared));
+            row.deciding_address(cycle, (own, CycleAddress::of_inputs(&inputs)), &catalogue.shared)
+                .write_to(&mut inputs);
         }
         let [billed, current] = [inputs.machine, self.machine].map(Rules::of);
         let is_older = current.has_open_items() && !billed.has_open_items()
@@ -163,7 +166,7 @@ impl RunContext<'_> {
         let run_of = |void: Void| {
             let mut run = self.run(row, cycle, Cause::Void(Void { contract: None, ..void }));
             run.inputs.contract = contract.map(|own| (own.version, own.hash));
-            run.inputs.set_address(row.present_address(rules));
+            row.present_address(rules).write_to(&mut run.inputs);
             if let Some(latest) = latest {
                 (run.inputs.catalogue_version, run.inputs.catalogue_hash) = (latest.version, latest.hash);
             }

@@ -6,22 +6,22 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::parties::location::TaxAddress;
+use reckoner_rating::prepared::PreparedTerms;
+use reckoner_terms::clauses::tax::Tax;
+use reckoner_terms::contract::{Contract, Mechanism};
+use reckoner_terms::document::ANY_CUSTOMER;
+use reckoner_terms::shared::document::TAX_RATES_CLAUSE;
+use reckoner_terms::shared::tax_selection::{CompiledTaxRates, TaxSwap};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::cycle_terms::CycleTerms;
-use crate::base::hash::Hash;
-use crate::base::id::AccountId;
-use crate::base::location::TaxAddress;
-use crate::base::refusal::Refusal;
-use crate::base::time::CycleId;
-use crate::billing::prepared::PreparedTerms;
-use crate::contract::document::ANY_CUSTOMER;
-use crate::contract::shared::document::TAX_RATES_CLAUSE;
-use crate::contract::shared::tax_selection::{CompiledTaxRates, TaxSwap};
-use crate::contract::tax::Tax;
-use crate::contract::terms::{Contract, Mechanism};
 use crate::machine::customers::contract_version::ContractVersion;
-use crate::machine::customers::cycle_address::CycleAddress;
+use crate::machine::customers::profiles::cycle_address::CycleAddress;
 use crate::machine::state::RootRow;
 
 /// Prepared terms that are kept, about 5 kB each: ten years of start days on three contracts.

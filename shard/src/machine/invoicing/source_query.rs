@@ -3,23 +3,23 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::Rules;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::annual::year_terms::{BilledTerms, YearTerms};
+use reckoner_rating::invoicing::cycle::{BillingRun, Cycles, Inputs, Status};
+use reckoner_rating::invoicing::kind::{Cause, CreditedUsage, Kind};
+use reckoner_terms::balance::BalanceKey;
+use reckoner_terms::contract::Contract;
+
 use super::cycle_terms::CycleTerms;
 use super::fold_source::{FoldContract, FoldSource, NoSource};
-use crate::base::id::AccountId;
-use crate::base::money::Money;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::Rules;
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::annual::year_terms::{BilledTerms, YearTerms};
-use crate::billing::invoicing::cycle::{BillingRun, Cycles, Inputs, Status};
-use crate::billing::invoicing::kind::Kind;
-use crate::billing::invoicing::kind::{Cause, CreditedUsage};
-use crate::contract::balance::BalanceKey;
-use crate::contract::terms::Contract;
-use crate::machine::customers::cycle_address::CycleAddress;
+use crate::machine::customers::profiles::cycle_address::CycleAddress;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, CatalogueVersion, ContractVersion, RootRow, SlotData, governing};
-use crate::pricing::catalogue::Catalogue;
 
 /// Compiles a contract version together with the shared terms of a catalogue.
 type CompileTerms<'a> =
@@ -101,7 +101,7 @@ impl View {
         let year_terms = year_terms.collect::<Result<_, NoSource>>()?;
 
         let of_open_cycle = || row.address_in(cycle, Rules::of(self.machine), &catalogue.shared);
-        let compiled = compile(contract, &fixed.map_or_else(of_open_cycle, Inputs::address), &catalogue)?;
+        let compiled = compile(contract, &fixed.map_or_else(of_open_cycle, CycleAddress::of_inputs), &catalogue)?;
         let (number, hash) = contract.map(|stored| (stored.version, stored.hash)).unwrap_or_default();
         Ok(FoldSource {
             hierarchy: row.hierarchy.clone(),

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::machine::record::roots::Roots;
+use reckoner_core::base::time::Timestamp;
 
-use crate::base::time::Timestamp;
+use crate::machine::record::roots::Roots;
 
 /// For a hierarchy that changed: it is looked at with the next look, whatever time that is.
 pub const NOW: Timestamp = Timestamp(i64::MIN);

@@ -2,17 +2,18 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::content::ContentId;
+use reckoner_core::usage::archive_rows::{ArchiveRecord, ArchiveRow};
+use reckoner_core::usage::segment::{Properties, Segment, signed};
+
 use super::counting::Addition;
 use super::record::{Record, RecordName};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, Timestamp};
 use crate::machine::command::{Done, Effect};
-use crate::machine::invoicing::contents::ContentId;
 use crate::machine::records::{ArchiveCommand, Block, Outbox};
 use crate::machine::state::{SlotData, State};
-use crate::usage::archive_rows::{ArchiveRecord, ArchiveRow};
-use crate::usage::segment::{Properties, Segment, signed};
 
 /// Exists while the shard keeps records.
 pub(super) struct Recorder<'a> {
@@ -95,7 +96,6 @@ impl<'a> Recorder<'a> {
 
 impl State {
     /// The counted records that are not in the archive yet.
-    #[doc(hidden)]
     pub fn outbox(&self) -> &Outbox {
         &self.outbox
     }

@@ -2,10 +2,11 @@
 //! (ids of resources, of sessions) costs nothing after its months are closed. The table gets another generation:
 //! clients define again what they still use.
 
+use reckoner_core::usage::counter::{Counters, SideKey, SideTable};
+use reckoner_core::usage::observation::{Join, ObservationKey, ObservationTable};
+use reckoner_core::usage::series::{NONE, SERIES_PER_ACCOUNT_MAX, SeriesTable};
+
 use crate::machine::state::{LiveSlot, SlotData};
-use crate::usage::counter::{Counters, SideKey, SideTable};
-use crate::usage::observation::{Join, ObservationKey, ObservationTable};
-use crate::usage::series::{NONE, SERIES_PER_ACCOUNT_MAX, SeriesTable};
 
 /// Fewer idle series are not worth the definitions that all clients of the slot send again.
 const IDLE_MIN: usize = 1_024;

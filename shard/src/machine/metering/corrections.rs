@@ -1,13 +1,14 @@
 //! Works out what a correction changes. It takes its record out and counts the corrected one, at the record's time.
 
-use crate::base::money::print_scaled;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::wide::power_of_ten;
+use reckoner_core::base::money::print_scaled;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::wide::power_of_ten;
+use reckoner_core::pricing::document::Aggregation;
+use reckoner_core::usage::correction::RecordReference;
+use reckoner_core::usage::ids::RecordState;
+use reckoner_core::usage::record::scaled;
+
 use crate::machine::state::MeterRow;
-use crate::pricing::document::Aggregation;
-use crate::usage::correction::RecordReference;
-use crate::usage::ids::RecordState;
-use crate::usage::record::scaled;
 
 /// The change that a correction makes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

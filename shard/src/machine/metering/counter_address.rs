@@ -1,16 +1,17 @@
 //! Finds where a counter is stored, in its cycle's lane or in a side table, and reads and writes it there.
 
-use super::seller_limits::Catalogues;
-use crate::base::refusal::Refusal;
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{Period, Timestamp};
-use crate::billing::invoicing::kind::Kind;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{Period, Timestamp};
+use reckoner_core::pricing::document::Bucket;
+use reckoner_core::usage::counter::{BUCKET_CELLS_MAX, LATE_CELLS_MAX, Lane, SideCell, SideKey, lane_of};
+use reckoner_core::usage::day_log::{self, is_dated};
+use reckoner_core::usage::observation::{CorrectionTally, Join, ObservationKey, correction_key};
+use reckoner_rating::invoicing::kind::Kind;
+
+use super::marketplace::seller_limits::Catalogues;
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{MeterRow, SlotData};
-use crate::pricing::document::Bucket;
-use crate::usage::counter::{BUCKET_CELLS_MAX, LATE_CELLS_MAX, Lane, SideCell, SideKey, lane_of};
-use crate::usage::day_log::{self, is_dated};
-use crate::usage::observation::{CorrectionTally, Join, ObservationKey, correction_key};
 
 /// The bucket of a customer's local time. Before machine version 4, a month has no days.
 pub(super) fn bucket_at(kind: Bucket, (cycle, local): (&Period, Timestamp), machine: u32) -> Option<u16> {

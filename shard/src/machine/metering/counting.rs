@@ -5,29 +5,30 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_core::base::money::print_scaled;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, Period, Timestamp};
+use reckoner_core::base::wide::power_of_ten;
+use reckoner_core::pricing::catalogue::counted_of;
+use reckoner_core::pricing::document::{Aggregation, Bucket, LevelRecords};
+use reckoner_core::pricing::spread::{Part, by_days, parts_by_bucket};
+use reckoner_core::usage::counter::{CYCLES_AHEAD_MAX, SideCell, add, raise};
+use reckoner_core::usage::observation::{Join, OBSERVATIONS_MAX, ObservationKey};
+use reckoner_core::usage::record::check_times;
+use reckoner_core::usage::series::{Dimensions, definition_of, dimensions_hash};
+use reckoner_rating::invoicing::cycle::newest_counting;
+
 use super::corrections::corrected_peak;
 use super::counter_address::{CounterAddress, CounterChange, bucket_at};
 use super::early_attributes::dimensions_in_cycle;
+use super::marketplace::seller_limits::Catalogues;
 use super::record::{Record, check_kind, note};
-use super::seller_limits::Catalogues;
 use super::target::Target;
 use super::window::Window;
-use crate::base::money::print_scaled;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, Period, Timestamp};
-use crate::base::wide::power_of_ten;
-use crate::billing::invoicing::cycle::newest_counting;
 use crate::machine::moves::level_transfer::Level;
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{LiveSlot, MeterRow};
-use crate::pricing::catalogue::counted_of;
-use crate::pricing::document::{Aggregation, Bucket, LevelRecords};
-use crate::pricing::spread::{Part, by_days, parts_by_bucket};
-use crate::usage::counter::{CYCLES_AHEAD_MAX, SideCell, add, raise};
-use crate::usage::observation::{Join, OBSERVATIONS_MAX, ObservationKey};
-use crate::usage::record::check_times;
-use crate::usage::series::{Dimensions, definition_of, dimensions_hash};
 
 /// What became of a counted record.
 #[derive(Clone, Copy, Debug)]

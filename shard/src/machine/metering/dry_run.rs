@@ -1,25 +1,25 @@
 //! Counts records in a throwaway copy of their slots, to find those that a push would reject.
 
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::usage::ids::RecordState;
+use reckoner_core::usage::record::UsageRecord;
+use reckoner_core::usage::segment::Definition;
+use reckoner_core::usage::series::definition_of;
+
 use super::counting::count;
+use super::marketplace::seller_limits::Catalogues;
 use super::record::{Record, RecordName};
-use super::seller_limits::Catalogues;
 use super::target::{Target, unknown_account};
 use super::window::Window;
-use crate::base::id::Slot;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::Timestamp;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, State};
-use crate::usage::ids::RecordState;
-use crate::usage::record::UsageRecord;
-use crate::usage::segment::Definition;
-use crate::usage::series::definition_of;
 
 impl View {
     /// The rejected records by position. Each record comes with its customer's slot and its meter's scale.
     ///
     /// Ids are not looked up, so a correction may already be counted. It is therefore never reported as too large.
-    #[doc(hidden)]
     pub fn rehearse_usage(
         &self,
         records: &[(Slot, u8, UsageRecord)],

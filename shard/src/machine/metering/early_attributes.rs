@@ -1,10 +1,11 @@
 //! Drops the attributes that a record brings before its meter has them. Producers can then be updated ahead of a meter
 //! version, and earlier cycles keep their series: a gauge or a maximum that was split in two would be billed twice.
 
+use reckoner_core::usage::series::{Dimensions, definition_of, dimensions_hash, series_hash};
+
 use super::record::Record;
 use super::target::Target;
 use crate::machine::state::SlotData;
-use crate::usage::series::{Dimensions, definition_of, dimensions_hash, series_hash};
 
 /// The dimensions under which a record counts in its cycle, or `None` if those are the ones that it was sent with.
 #[inline]

@@ -1,12 +1,13 @@
 //! The signal of a stolen key: an account uses a service or a region that it never used. It is raised by the entry that
 //! counts the record, when its series is made. An account's chain of series is the whole memory.
 
-use crate::base::id::Slot;
-use crate::base::time::DAY;
-use crate::books::notify::event::{EventKind, Signal};
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::time::DAY;
+use reckoner_core::usage::series::{Dimensions, NONE};
+use reckoner_ledger::notify::event::{EventKind, Signal};
+
 use crate::machine::receivables::bookkeeping::Bookkeeper;
 use crate::machine::state::{SlotData, State};
-use crate::usage::series::{Dimensions, NONE};
 
 /// Series that one entry compares new ones with, some milliseconds. Beyond that nothing is raised.
 pub(super) const FIRST_USE_STEPS: usize = 1 << 20;

@@ -4,28 +4,30 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_core::base::id::NAME_BYTES_MAX;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::pricing::document::Bucket;
+use reckoner_core::usage::correction::needs_record_states;
+use reckoner_core::usage::counter::{CYCLES_AHEAD_MAX, lane_of};
+use reckoner_core::usage::last_totals::not_supported_yet;
+use reckoner_core::usage::segment::{Batch, Mode, PROPERTIES_FORMAT, Reference, Segment};
+use reckoner_core::usage::verdict::{BatchVerdict, NO_SERIES, SegmentVerdict, Verdict, VerdictRange};
+
 use super::archiving::Recorder;
 use super::counting::count;
+use super::deduplication::id_store::IdStore;
+use super::deduplication::read_ahead::SEGMENTS_TOGETHER;
 use super::first_use::FIRST_USE_STEPS;
-use super::id_store::IdStore;
-use super::read_ahead::SEGMENTS_TOGETHER;
+use super::marketplace::seller_limits::Catalogues;
 use super::record::Record;
-use super::seller_limits::Catalogues;
 use super::target::{Target, account_of, unknown_account};
 use super::window::Window;
-use crate::base::id::NAME_BYTES_MAX;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::Timestamp;
 use crate::machine::authorization::holds::UnheldRecords;
-use crate::machine::command::{BatchVerdict, Effect, NO_SERIES, SegmentVerdict, UsageNotes, Verdict, VerdictRange};
+use crate::machine::command::{Effect, UsageNotes};
 use crate::machine::moves::transfer_table::Transfers;
 use crate::machine::state::{LiveSlot, SlotData, State};
-use crate::pricing::document::Bucket;
-use crate::usage::correction::needs_record_states;
-use crate::usage::counter::{CYCLES_AHEAD_MAX, lane_of};
-use crate::usage::last_totals::not_supported_yet;
-use crate::usage::segment::{Batch, Mode, PROPERTIES_FORMAT, Reference, Segment};
 
 /// Segments ahead whose slots are read before their turn.
 const AHEAD: usize = 4;

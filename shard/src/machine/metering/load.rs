@@ -2,21 +2,22 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::Aggregation;
+use reckoner_core::usage::counter::{BUCKET_CELLS_MAX, SideCell, SideKey, add};
+use reckoner_core::usage::day_log::{self, DAYS, is_log_of};
+use reckoner_core::usage::observation::{AT_ONCE_MAX, Join, Observation, ObservationKey, correction_key};
+use reckoner_core::usage::segment::Definition;
+use reckoner_core::usage::series::{Dimensions, definition_of};
+
 use super::counting::check_since;
-use super::seller_limits::Catalogues;
+use super::marketplace::seller_limits::Catalogues;
 use super::target::Target;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, Timestamp};
 use crate::machine::encoding::snapshot_rows::{cell_from_wire, dimensions_from_wire, observation_from_wire};
 use crate::machine::encoding::wire_state::ArchivedSeries;
 use crate::machine::state::{LiveSlot, MeterRow};
-use crate::pricing::catalogue::Catalogue;
-use crate::pricing::document::Aggregation;
-use crate::usage::counter::{BUCKET_CELLS_MAX, SideCell, SideKey, add};
-use crate::usage::day_log::{self, DAYS, is_log_of};
-use crate::usage::observation::{AT_ONCE_MAX, Join, Observation, ObservationKey, correction_key};
-use crate::usage::segment::Definition;
-use crate::usage::series::{Dimensions, definition_of};
 
 type Cells = Vec<(Option<u16>, SideCell)>;
 

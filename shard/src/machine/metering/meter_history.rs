@@ -3,25 +3,26 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::id::{AccountId, CatalogueName, MeterId};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, DAY, Period, Timestamp};
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::record::EachRecord;
+use reckoner_core::pricing::document::{Aggregation, Bucket};
+use reckoner_core::pricing::versions::meters::MeterChange;
+use reckoner_core::usage::counter::{SideKey, lane_of};
+use reckoner_core::usage::day_log::DAYS;
+use reckoner_core::usage::series::SeriesTable;
+use reckoner_rating::invoicing::cycle::newest_counting;
+
 use super::ingest::SegmentCounter;
-use super::seller_limits::Catalogues;
-use crate::base::calendar::Calendar;
-use crate::base::id::{AccountId, CatalogueName, MeterId};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, DAY, Period, Timestamp};
-use crate::billing::invoicing::cycle::newest_counting;
+use super::marketplace::seller_limits::Catalogues;
 use crate::machine::query::View;
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{MeterRow, PendingCatalogue, SlotData, State, governing};
-use crate::placement::slot_of;
-use crate::pricing::catalogue::Catalogue;
-use crate::pricing::document::{Aggregation, Bucket};
-use crate::pricing::document_record::EachRecord;
-use crate::pricing::meter_versions::MeterChange;
-use crate::usage::counter::{SideKey, lane_of};
-use crate::usage::day_log::DAYS;
-use crate::usage::series::SeriesTable;
 
 impl MeterRow {
     /// The bucket in the cycle of an ordinal.

@@ -1,16 +1,16 @@
 //! A meter gains an attribute or a finer bucket from October, and September is counted and billed as before.
 
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_core::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+use reckoner_core::usage::series::SeriesKey;
 use serde_json::{Value, json};
 
 use super::record::{check_kind, id_reused};
-use crate::base::refusal::Reason;
 use crate::machine::command::{Command, Done};
-use crate::machine::tests::test_bill_store::{TestBillStore, money};
-use crate::machine::tests::test_shard::*;
-use crate::pricing::catalogue::Catalogue;
-use crate::pricing::document::CatalogueDocument;
-use crate::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
-use crate::usage::series::SeriesKey;
+use crate::machine::tests::support::test_bill_store::{TestBillStore, money};
+use crate::machine::tests::support::test_shard::*;
 
 /// A catalogue whose meter `m` has these fields. A unit costs 1.
 fn prices(effective: &str, fields: &[&Value]) -> CatalogueDocument {

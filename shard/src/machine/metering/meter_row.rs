@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::base::id::MeterId;
-use crate::pricing::document::{Aggregation, Bucket, LevelDocument, LevelRecords};
-use crate::pricing::document_record::EachRecord;
-use crate::pricing::meter_versions::MeterChange;
-use crate::usage::observation::Join;
+use reckoner_core::base::id::MeterId;
+use reckoner_core::pricing::document::record::EachRecord;
+use reckoner_core::pricing::document::{Aggregation, Bucket, LevelDocument, LevelRecords};
+use reckoner_core::pricing::versions::meters::MeterChange;
+use reckoner_core::usage::observation::Join;
 
 /// A meter that has series in a slot.
 #[derive(Clone, Debug)]

@@ -2,18 +2,18 @@
 //! snapshots, archives and the next cycle.
 
 use proptest::prelude::*;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+use reckoner_rating::fold::fold;
 use serde_json::json;
 
-use crate::base::money::Money;
-use crate::base::time::Timestamp;
-use crate::billing::fold::fold;
 use crate::machine::encoding::snapshot::BadSnapshot;
 use crate::machine::invoicing::archive::read_archive;
 use crate::machine::state::State;
-use crate::machine::tests::test_shard::*;
-use crate::placement::slot_of;
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+use crate::machine::tests::support::test_shard::*;
 
 const TYPES: [&str; 7] = ["peak", "last", "users", "set", "change", "p95", "each"];
 
@@ -192,14 +192,14 @@ proptest! {
     ) {
         let rows: Vec<Row> = drawn.iter().enumerate().map(|(index, (kind, who, quantity, hour))| {
             let mut row = row(index as u64, ["a", "b"][*who], TYPES[*kind], *quantity, "2024-09-01");
-            row.start = Timestamp(row.start.0 + hour * crate::base::time::HOUR);
+            row.start = Timestamp(row.start.0 + hour * reckoner_core::base::time::HOUR);
             row
         }).collect();
         let run = |rows: &[Row], cut: usize| {
             let mut shard = shard();
             // The series in one order, so that their numbers agree.
-            let mut definitions = crate::usage::segment_writer::Writer::new();
-            let head = crate::usage::segment_writer::Head { slot: crate::placement::slot_of("acme"), generation: 0, producer: "p", mode: HeadMode::ById };
+            let mut definitions = reckoner_core::usage::segment_writer::Writer::new();
+            let head = reckoner_core::usage::segment_writer::Head { slot: reckoner_core::placement::slot_of("acme"), generation: 0, producer: "p", mode: HeadMode::ById };
             definitions.segment(&head);
             for name in TYPES {
                 for who in ["a", "b"] {

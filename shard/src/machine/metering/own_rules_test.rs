@@ -1,12 +1,12 @@
 //! Numbered records of a known series take a short path. It must step aside for a customer with a calendar of its own,
 //! and for a meter that looks at each record.
 
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::segment_writer::HeadMode;
 use serde_json::json;
 
 use crate::machine::command::Command;
-use crate::machine::tests::test_shard::*;
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::segment_writer::HeadMode;
+use crate::machine::tests::support::test_shard::*;
 
 #[test]
 fn records_count_in_the_cycles_of_their_customer() {

@@ -1,13 +1,17 @@
 //! Opening producers in their home slots: epochs, and how much of a file was pushed; and telling shards of the epochs
 //! that were drawn.
 
-use super::epochs::{Epochs, LatestEpoch};
-use crate::base::id::{ProducerId, Slot};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{DAY, Timestamp};
+pub mod epochs;
+pub mod history;
+
+use reckoner_core::base::id::{ProducerId, Slot};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{DAY, Timestamp};
+use reckoner_core::placement::{SLOTS, slot_of};
+
+use self::epochs::{Epochs, LatestEpoch};
 use crate::machine::command::{Done, FileProgress};
 use crate::machine::state::{HOMES_PER_SLOT_MAX, Home, State};
-use crate::placement::{SLOTS, slot_of};
 
 /// A producer that nobody opened for so long, and that sent nothing, is forgotten and begins with epoch 1 again: names
 /// that are used once cost nothing for ever. What it sent stays known as long as its months can change.

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
+use reckoner_core::usage::segment_writer::{Head, HeadMode, Writer};
 
 use crate::machine::command::*;
 use crate::machine::moves::slot_migration_test::{empty, move_all};
 use crate::machine::state::State;
-use crate::machine::tests::test_shard::*;
-use crate::usage::segment_writer::{Head, HeadMode, Writer};
+use crate::machine::tests::support::test_shard::*;
 
 /// One step of a history.
 #[derive(Clone, Debug)]
@@ -65,7 +65,7 @@ pub(in crate::machine) struct Model {
 
 const ACCOUNTS: u8 = 5;
 
-fn start(month: u32) -> crate::base::time::Timestamp {
+fn start(month: u32) -> reckoner_core::base::time::Timestamp {
     let mut of = cycle("2024-09");
     for _ in 0..month {
         of = of.next();
@@ -244,7 +244,7 @@ proptest! {
         }
         model.check(&mut shard);
         // The same log without the restart, and with a view taken and dropped between all entries.
-        let mut other = State::new(crate::base::id::ShardId(1));
+        let mut other = State::new(reckoner_core::base::id::ShardId(1));
         for (index, entry) in shard.log.iter().enumerate() {
             other.apply(index as u64 + 1, entry, &shard.blobs).unwrap();
             if index % 3 == 0 {

@@ -1,25 +1,25 @@
 //! One record on its way to a counter: its name, what its meter allows, and what it leaves beside a sum. Which counter
 //! it is, is found in [`super::counting`].
 
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{Period, Timestamp};
+use reckoner_core::pricing::aggregation::{LOWER_THE_BILL, check_correction, counted_of, why_no_corrections};
+use reckoner_core::pricing::document::{Aggregation, LevelRecords};
+use reckoner_core::usage::correction::RecordReference;
+use reckoner_core::usage::counter::add;
+use reckoner_core::usage::day_log::{self, SideCell, day_number};
+use reckoner_core::usage::ids::RecordState;
+use reckoner_core::usage::observation::{Join, Observation, addition_key};
+use reckoner_core::usage::record::{check_sign, check_times};
+use reckoner_core::usage::segment::{Definition, Reference, Segment, signed};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::corrections::Correction;
 use super::target::Target;
 use super::window::Window;
-use crate::base::calendar::Calendar;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{Period, Timestamp};
 use crate::machine::state::{LiveSlot, MeterRow};
-use crate::pricing::aggregation::{LOWER_THE_BILL, check_correction, counted_of, why_no_corrections};
-use crate::pricing::document::{Aggregation, LevelRecords};
-use crate::usage::correction::RecordReference;
-use crate::usage::counter::add;
-use crate::usage::day_log::{self, SideCell, day_number};
-use crate::usage::ids::RecordState;
-use crate::usage::observation::{Join, Observation, addition_key};
-use crate::usage::record::{check_sign, check_times};
-use crate::usage::segment::{Definition, Reference, Segment, signed};
 
 /// What names a record for its producer.
 #[derive(Clone, Copy)]

@@ -1,17 +1,18 @@
 //! Counts restated totals: a record replaces the total that its producer last stated for the same series and period.
 
+use reckoner_core::base::money::print_scaled;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::pricing::catalogue::counted_of;
+use reckoner_core::pricing::document::Aggregation;
+use reckoner_core::usage::counter::add;
+use reckoner_core::usage::ids::producer_hash;
+use reckoner_core::usage::last_totals::{LAST_TOTALS_MAX, LastTotal, TotalKey};
+use reckoner_core::usage::verdict::Verdict;
+
 use super::ingest::SegmentCounter;
 use super::record::{Record, RecordName};
-use crate::base::money::print_scaled;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::Timestamp;
-use crate::machine::command::Verdict;
 use crate::machine::state::MeterRow;
-use crate::pricing::catalogue::counted_of;
-use crate::pricing::document::Aggregation;
-use crate::usage::counter::add;
-use crate::usage::ids::producer_hash;
-use crate::usage::last_totals::{LAST_TOTALS_MAX, LastTotal, TotalKey};
 
 /// Closed cycles whose totals can still be restated. One more is kept, because a cancelled close reopens a cycle.
 pub(super) const CLOSED_CYCLES_RESTATED: u32 = 2;

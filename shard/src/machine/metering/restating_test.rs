@@ -1,8 +1,9 @@
 //! Restated totals replace each other, in open and in closed cycles.
 
-use crate::machine::tests::test_bill_store::{TestBillStore, money};
-use crate::machine::tests::test_shard::*;
-use crate::usage::segment_writer::{HeadMode, Writer};
+use reckoner_core::usage::segment_writer::{HeadMode, Writer};
+
+use crate::machine::tests::support::test_bill_store::{TestBillStore, money};
+use crate::machine::tests::support::test_shard::*;
 
 /// Sends the export of a day in 2024. Each row is a day and its total.
 fn restate(shard: &mut TestShard, (producer, meter): (&str, &str), as_of: &str, totals: &[(&str, i128)]) -> String {

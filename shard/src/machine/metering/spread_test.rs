@@ -1,15 +1,15 @@
 //! Records that are spread, through the machine: their parts in hours and cycles, seen again, taken back, late,
 //! refused.
 
+use reckoner_core::base::id::AccountId;
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
 use serde_json::json;
 
-use crate::base::id::AccountId;
 use crate::machine::command::Command;
 use crate::machine::state::State;
-use crate::machine::tests::test_shard::*;
-use crate::placement::slot_of;
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+use crate::machine::tests::support::test_shard::*;
 
 /// `core` keeps hours and two decimals, `disk` months and none. Account `c` leaves on September 20.
 fn shard() -> TestShard {
@@ -44,7 +44,7 @@ fn send(shard: &mut TestShard, mode: HeadMode, number: u64, row: &str) -> String
         amount: None,
         corrects: if quantity < 0 { b"r-0" } else { b"" },
     });
-    crate::machine::tests::test_shard::words(&shard.push(writer), 0, 1)
+    crate::machine::tests::support::test_shard::words(&shard.push(writer), 0, 1)
 }
 
 fn sequenced(previous: Option<u64>) -> HeadMode {

@@ -3,20 +3,21 @@
 
 use std::sync::Arc;
 
-use super::seller_limits::Catalogues;
-use crate::account::directory::belongs_to;
-use crate::base::id::Slot;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::Timestamp;
-use crate::machine::state::{CatalogueVersion, LiveSlot, MeterRow, SlotData};
-use crate::pricing::catalogue::{Catalogue, MeterError};
-use crate::usage::counter::Meta;
-use crate::usage::record::check_dimensions;
-use crate::usage::segment::{Definition, Reference, Segment};
-use crate::usage::series::{
+use reckoner_core::account::directory::belongs_to;
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::pricing::catalogue::{Catalogue, MeterError};
+use reckoner_core::usage::counter::Meta;
+use reckoner_core::usage::record::check_dimensions;
+use reckoner_core::usage::segment::{Definition, Reference, Segment};
+use reckoner_core::usage::series::{
     METRICS_PER_SLOT_MAX, SERIES_PER_ACCOUNT_MAX, SERIES_PER_ROOT_MAX, SERIES_PER_SLOT_MAX, dimensions_hash,
     series_hash,
 };
+
+use super::marketplace::seller_limits::Catalogues;
+use crate::machine::state::{CatalogueVersion, LiveSlot, MeterRow, SlotData};
 
 /// What a record counts in: one account's usage of one thing.
 #[derive(Clone, Copy, Debug)]

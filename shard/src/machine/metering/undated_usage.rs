@@ -1,21 +1,22 @@
 //! Handles the usage that machine version 3 counted without days. The upgrade records the day up to which it happened,
 //! and no later change may divide the days before that one.
 
-use crate::base::calendar::Calendar;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, DAY, Timestamp};
-use crate::base::work::{APPLY_STEPS_MAX, Work};
-use crate::contract::document::ContractDocument;
-use crate::contract::subscription::Subscription;
-use crate::contract::terms::Contract;
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_core::base::work::{APPLY_STEPS_MAX, Work};
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::document::Bucket;
+use reckoner_core::pricing::document::record::EachRecord;
+use reckoner_core::usage::counter::{CYCLES_AHEAD_MAX, SideKey, lane_of};
+use reckoner_core::usage::day_log::{DAYS, day_number};
+use reckoner_terms::contract::Contract;
+use reckoner_terms::document::ContractDocument;
+use reckoner_terms::subscriptions::subscription::Subscription;
+
 use crate::machine::customers::amendment::{CatalogueOf, needs_upgrade};
 use crate::machine::state::{LiveSlot, SlotData, State, UndatedUsage};
-use crate::placement::slot_of;
-use crate::pricing::document::Bucket;
-use crate::pricing::document_record::EachRecord;
-use crate::usage::counter::{CYCLES_AHEAD_MAX, SideKey, lane_of};
-use crate::usage::day_log::{DAYS, day_number};
 
 impl LiveSlot {
     /// Brings a slot to the form of a machine version.

@@ -1,8 +1,8 @@
 //! The calendar month of the latest time seen: times of a batch rarely leave it, and finding a month costs more than
 //! adding a record.
 
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{DAY, Timestamp};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{DAY, Timestamp};
 
 /// The month of the latest record, and the running one.
 #[derive(Clone, Copy, Debug, Default)]

@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::base::id::{NAME_BYTES_MAX, Slot};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::Timestamp;
+use reckoner_core::base::id::{NAME_BYTES_MAX, Slot};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::usage::record::UsageRecord;
+
 use crate::machine::encoding::wire_moves;
-use crate::usage::record::UsageRecord;
 
 /// Records of one slot that may wait for other hierarchies: some seconds of them, at about 500 bytes each.
 pub const LEVEL_RECORDS_MAX: usize = 1 << 17;

@@ -5,16 +5,17 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::base::money::{Quantity, SCALE};
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::base::wide::power_of_ten;
+use reckoner_core::usage::observation::Join;
+use reckoner_core::usage::record::UsageRecord;
+
 use super::level_outbox::LevelRecord;
-use crate::base::id::{AccountId, Slot};
-use crate::base::money::{Quantity, SCALE};
-use crate::base::refusal::Refusal;
-use crate::base::time::Timestamp;
-use crate::base::wide::power_of_ten;
 use crate::machine::command::{Command, Done};
 use crate::machine::state::{SlotData, State};
-use crate::usage::observation::Join;
-use crate::usage::record::UsageRecord;
 
 /// A level, or a change of one, that goes after its account.
 pub(in crate::machine) struct Level {

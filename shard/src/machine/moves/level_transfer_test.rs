@@ -1,12 +1,13 @@
 //! Levels that go along with their account, against the plain truth: one line of time for the account, whoever has it.
 
+use reckoner_core::placement::slot_of;
+use reckoner_core::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+
 use crate::machine::command::*;
 use crate::machine::metering::observation_test::{billed_to, shard};
 use crate::machine::state::State;
-use crate::machine::tests::extremes_draw::Draw;
-use crate::machine::tests::test_shard::*;
-use crate::placement::slot_of;
-use crate::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+use crate::machine::tests::support::extremes_draw::Draw;
+use crate::machine::tests::support::test_shard::*;
 
 const MONTHS: [(&str, usize); 5] =
     [("2024-09", 30), ("2024-10", 31), ("2024-11", 30), ("2024-12", 31), ("2025-01", 31)];

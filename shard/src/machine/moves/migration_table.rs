@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::base::hash::Hash;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::placement::SlotRange;
+
 use crate::machine::command::MigrationManifest;
-use crate::placement::SlotRange;
 
 /// What of the slots is on its way from or to other shards.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -8,16 +8,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_core::base::id::{CatalogueName, Slot};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::placement::{SLOTS, SlotRange};
+
 use super::migration_table::ArrivingSlots;
-use crate::base::id::{CatalogueName, Slot};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
 use crate::machine::command::{CatalogueVersion, Done, Effect, MigrationManifest};
 use crate::machine::encoding::snapshot::SlotsReader;
 use crate::machine::encoding::snapshot_slot::write_slot_with_checksums;
 use crate::machine::query::View;
 use crate::machine::state::{LiveSlot, State};
-use crate::placement::{SLOTS, SlotRange};
 
 /// Bytes of one chunk: a few fit a message between nodes, and usage waits behind one for about a millisecond.
 pub const CHUNK_BYTES_MAX: usize = 1 << 20;

@@ -1,18 +1,19 @@
 //! Slots that move between two shards: what is counted once stays counted once, whoever is asked, with a restore of
 //! both shards after every step.
 
-use crate::base::id::{ShardId, Slot};
-use crate::base::refusal::Reason;
-use crate::base::rules::MACHINE_VERSION;
-use crate::base::time::CycleId;
-use crate::billing::invoicing::kind::Cause;
+use reckoner_core::base::id::{ShardId, Slot};
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::placement::{SLOTS, SlotRange, slot_of};
+use reckoner_core::usage::segment_writer::HeadMode;
+use reckoner_rating::invoicing::kind::Cause;
+
 use crate::machine::command::*;
 use crate::machine::encoding::codec::{decode_entry, encode_commands};
 use crate::machine::encoding::snapshot::ARRIVING_SECTION;
 use crate::machine::state::State;
-use crate::machine::tests::test_shard::*;
-use crate::placement::{SLOTS, SlotRange, slot_of};
-use crate::usage::segment_writer::HeadMode;
+use crate::machine::tests::support::test_shard::*;
 
 /// A shard that owns no slot, with the catalogue of [`TestShard::new`].
 pub fn empty(ids_bytes_max: u64) -> TestShard {
@@ -98,8 +99,7 @@ fn what_was_counted_moves_with_its_slot() {
     let (mut from, mut to) = (TestShard::acme(), empty(1 << 20));
     assert_eq!(numbered(&mut from, None, 1, &[5, 6]), "2 accepted");
     assert_eq!(by_id(&mut from, 1, &[7]), "1 accepted");
-    let opened =
-        Command::OpenProducer { slot: slots().lone(), producer: producer(&at_home()), epoch: None, file: None };
+    let opened = Command::OpenProducer { slot: lone_slot(), producer: producer(&at_home()), epoch: None, file: None };
     assert_eq!(from.ok(opened.clone()), Done::Producer { epoch: 1, file: None });
     from.stamp = time("2024-10-02");
     from.ok(Command::Cut { root: account("acme"), cycle: cycle("2024-09"), manual: true });
@@ -154,14 +154,12 @@ fn what_was_counted_moves_with_its_slot() {
 
 /// A producer whose home is among [`slots`].
 fn at_home() -> String {
-    (0..100_000).map(|n| format!("home-{n}")).find(|name| slot_of(name) == slots().lone()).unwrap()
+    (0..100_000).map(|n| format!("home-{n}")).find(|name| slot_of(name) == lone_slot()).unwrap()
 }
 
-impl SlotRange {
-    /// One of the slots, in which nothing else is.
-    fn lone(self) -> Slot {
-        Slot(self.first)
-    }
+/// One of the slots, in which nothing else is.
+fn lone_slot() -> Slot {
+    Slot(slots().first)
 }
 
 #[test]
@@ -251,7 +249,7 @@ fn only_what_left_is_taken_in() {
 #[test]
 fn under_version_1_ids_keep_their_bound_where_they_go() {
     // Four ids fit where the slots go, so the hour before is not remembered there any more.
-    let (mut from, mut to) = (TestShard::under(1, 1 << 20), empty_under(1, 4 * crate::usage::ids::ID_BYTES));
+    let (mut from, mut to) = (TestShard::under(1, 1 << 20), empty_under(1, 4 * reckoner_core::usage::ids::ID_BYTES));
     from.put("acme", r#","accounts":[{"id":"a"},{"id":"b"}]"#).unwrap();
     let mut early = rows("b", 1, &[1, 2, 3]);
     early.iter_mut().for_each(|row| row.start = time("2024-09-10T08:00:00Z"));

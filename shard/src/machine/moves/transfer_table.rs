@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::account::tree::Hierarchy;
-use crate::base::id::AccountId;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{DAY, Timestamp};
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{DAY, Timestamp};
+
 use crate::machine::encoding::wire_moves;
 use crate::machine::encoding::wire_values::{account, text};
 

@@ -8,16 +8,17 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::placement::slot_of;
+
 use super::transfer_table::{Transfer, TransferState, too_many};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
 use crate::machine::command::{AccountTransfer, Done, TransferStep};
 use crate::machine::customers::hierarchies::{
     add_members, check_member_room, free_from, is_done, job_key, known_by_itself_until, remember, set_checked,
 };
 use crate::machine::record::root_row::NO_DOCUMENT;
 use crate::machine::state::{LiveSlot, RootRow, State};
-use crate::placement::slot_of;
 
 impl State {
     /// One step of an account's way.

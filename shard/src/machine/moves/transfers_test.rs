@@ -1,12 +1,13 @@
 //! Accounts that move between hierarchies: each record counts once, in one of them, whatever is sent again to where,
 //! with a restore after every step.
 
-use crate::base::refusal::Reason;
-use crate::base::time::Timestamp;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::usage::segment_writer::HeadMode;
+
 use crate::machine::command::*;
 use crate::machine::state::State;
-use crate::machine::tests::test_shard::*;
-use crate::usage::segment_writer::HeadMode;
+use crate::machine::tests::support::test_shard::*;
 
 const AT: &str = "2024-10-01";
 

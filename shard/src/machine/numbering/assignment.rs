@@ -4,12 +4,13 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::parties::numbering::NumberPattern;
+use reckoner_rating::invoicing::cycle::{Cycles, Phase};
+
 use super::register::{NumberRegister, Reservations};
 use super::selection::{NumberNeed, NumberRules, NumberSeries};
-use crate::base::id::Slot;
-use crate::base::numbering::NumberPattern;
-use crate::base::refusal::Refusal;
-use crate::billing::invoicing::cycle::{Cycles, Phase};
 use crate::machine::command::{BilledRoot, Done};
 use crate::machine::state::{SlotData, State};
 

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::id::Slot;
+use reckoner_core::placement::slot_of;
+
 use super::register::{NumberRange, Reservations};
 use super::selection::{NumberNeed, NumberRules};
-use crate::base::id::Slot;
 use crate::machine::command::BilledRoot;
 use crate::machine::state::{SlotData, State};
-use crate::placement::slot_of;
 
 /// The numbers that some agreed bills need, by slot.
 pub struct NumberDemand<'a> {

@@ -2,10 +2,9 @@
 //! until bills take them. These protobuf messages are both the state and its stored form.
 
 use prost::Message;
-
-use crate::base::numbering::NumberPattern;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::CycleId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::parties::numbering::NumberPattern;
 
 /// Consecutive numbers of one series.
 #[derive(Clone, PartialEq, Eq, Message)]

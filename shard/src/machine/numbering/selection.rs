@@ -8,15 +8,16 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::base::hash::Hash;
-use crate::base::id::CatalogueName;
-use crate::base::money::Money;
-use crate::base::numbering::{NumberPattern, NumberingDocument};
-use crate::base::time::{CycleId, Timestamp};
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::CatalogueName;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::parties::numbering::{NumberPattern, NumberingDocument};
+use reckoner_core::pricing::catalogue::Catalogue;
+
 use crate::machine::command::{BilledRoot, CatalogueVersion};
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{SlotData, governing};
-use crate::pricing::catalogue::Catalogue;
 
 /// A series in one year.
 #[derive(Debug, PartialEq, Eq)]

@@ -4,11 +4,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::base::id::AccountId;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::cycle::Cycles;
-use crate::books::payer::Payer;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_ledger::payer::Payer;
+use reckoner_rating::invoicing::cycle::Cycles;
+
 use crate::machine::command::Done;
 use crate::machine::customers::hierarchies::set_checked;
 use crate::machine::query::View;

@@ -1,13 +1,14 @@
 //! Applies an offboarding request, after the checks that all its actions share.
 
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{DAY, Timestamp};
+use reckoner_core::placement::slot_of;
+
 use super::request::{OffboardingAction, OffboardingRequest};
 use super::{deletion, end};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{DAY, Timestamp};
 use crate::machine::command::{Done, Effect};
 use crate::machine::state::{SlotData, State, unknown_root};
-use crate::placement::slot_of;
 
 impl State {
     pub(in crate::machine) fn offboard(

@@ -3,14 +3,15 @@
 
 use std::sync::Arc;
 
+use reckoner_core::account::document::check_end_date;
+use reckoner_core::account::end_date::last_cycle;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_ledger::day::Day;
+
 use super::request::OffboardingAction;
-use crate::account::document::check_end_date;
-use crate::account::end_date::last_cycle;
-use crate::base::id::AccountId;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, DAY, Timestamp};
-use crate::books::day::Day;
 use crate::machine::command::Done;
 use crate::machine::customers::hierarchies::add_members;
 use crate::machine::query::View;

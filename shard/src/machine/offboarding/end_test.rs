@@ -1,20 +1,20 @@
 //! Tests the final bill of a customer that ends, and the months after it. Amounts are worked out beside each case.
 
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::segment_writer::HeadMode;
+use reckoner_ledger::day::Day;
+use reckoner_rating::invoicing::kind::Cause;
 use serde_json::{Value, json};
 
 use super::request::{OffboardingAction, OffboardingRequest};
-use crate::base::money::Money;
-use crate::base::refusal::Reason;
-use crate::billing::invoicing::kind::Cause;
-use crate::books::day::Day;
 use crate::machine::command::{Command, Done};
 use crate::machine::invoicing::due::DueStep;
-use crate::machine::tests::test_bill_store::{TestBillStore, money};
-use crate::machine::tests::test_shard::{
+use crate::machine::tests::support::test_bill_store::{TestBillStore, money};
+use crate::machine::tests::support::test_shard::{
     Row, TestShard, account, cycle, document, enrolment, key, standard, subscription_events, time,
 };
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::segment_writer::HeadMode;
 
 const VAT: &str = r#"{"id":"vat","mechanism":"tax","rates":[{"name":"VAT","percent":"20"}]}"#;
 

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::base::id::Slot;
-use crate::base::refusal::{Reason, Refusal};
-use crate::books::action::{BooksCommand, PayerAction, SlotAction};
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_ledger::action::{BooksCommand, PayerAction, SlotAction};
+
 use crate::machine::command::{Done, Effect};
 use crate::machine::state::{SlotData, State};
 

@@ -1,18 +1,19 @@
 //! Tests deleting and erasing a customer.
 
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::parties::profile::ProfileChange;
+use reckoner_core::usage::segment_writer::{HeadMode, Writer};
+use reckoner_ledger::action::{BooksCommand, PayerAction, SlotAction};
+use reckoner_ledger::cash::instrument::Means;
+use reckoner_ledger::notify::watch::WatchRule;
+
 use super::end_test::{act, customer, end_on, run_until, send};
 use super::request::OffboardingAction::{Delete, Erase};
-use crate::base::profile::ProfileChange;
-use crate::base::refusal::Reason;
-use crate::books::action::{BooksCommand, PayerAction, SlotAction};
-use crate::books::cash::instrument::Means;
-use crate::books::notify::watch::WatchRule;
 use crate::machine::command::{Command, Done, Enrolment};
 use crate::machine::records::ArchiveCommand;
 use crate::machine::records::outbox_test::{publish, read};
-use crate::machine::tests::test_bill_store::{TestBillStore, money};
-use crate::machine::tests::test_shard::{account, cycle, enrolment, home, rows, time, words, write};
-use crate::usage::segment_writer::{HeadMode, Writer};
+use crate::machine::tests::support::test_bill_store::{TestBillStore, money};
+use crate::machine::tests::support::test_shard::{account, cycle, enrolment, home, rows, time, words, write};
 
 fn change_books(store: &mut TestBillStore, action: SlotAction) {
     store.shard.ok(Command::Books(Box::new(BooksCommand { slot: home("acme"), cluster: 1, action })));

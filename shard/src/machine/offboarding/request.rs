@@ -1,9 +1,8 @@
 //! The log command that ends, deletes or erases a customer, and its encoding.
 
+use reckoner_core::base::id::AccountId;
+use reckoner_ledger::day::Day;
 use serde::{Deserialize, Serialize};
-
-use crate::base::id::AccountId;
-use crate::books::day::Day;
 
 /// A request about a customer who leaves. From machine version 2 on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

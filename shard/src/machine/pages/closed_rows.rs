@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use prost::Message;
+use reckoner_core::base::hash::{Hash, hex};
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::packed::Unpacker;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::usage::counter::SideCell;
+use reckoner_rating::body::codec::body_hash;
+use reckoner_rating::invoicing::cycle::{Cycles, IssuedBill, Phase, bill_hash};
 
 use super::parts::{Parts, skip_body};
-use crate::base::hash::{Hash, hex};
-use crate::base::id::{AccountId, Currency};
-use crate::base::money::Money;
-use crate::base::packed::Unpacker;
-use crate::base::time::Timestamp;
-use crate::billing::body::codec::body_hash;
-use crate::billing::invoicing::cycle::{Cycles, IssuedBill, Phase, bill_hash};
 use crate::machine::command::StoredCycle;
 use crate::machine::encoding::snapshot_cycles::{cycles_from_wire, cycles_to_wire};
 use crate::machine::encoding::snapshot_rows::cell_to_wire;
@@ -20,7 +21,6 @@ use crate::machine::encoding::wire_pages::ClosedPage;
 use crate::machine::encoding::wire_state::{self, ArchivedSeries, Metric, Observation};
 use crate::machine::encoding::wire_values::{account, text};
 use crate::machine::invoicing::archive::{archive, sort_series};
-use crate::usage::counter::SideCell;
 
 /// A page whose parts have been located.
 pub(in crate::machine) struct ClosedRows<'a> {

@@ -9,28 +9,29 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use prost::Message as _;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, Currency, Slot};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::packed::Unpacker;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::content::ContentId;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::body::codec::decode;
+use reckoner_rating::body::overview::Overview;
+use reckoner_rating::invoicing::cycle::{Cycles, IssuedBill};
+use reckoner_rating::invoicing::kind::Kind;
 
 use super::closed_rows::{BodyParts, ClosedRows};
-use crate::base::hash::Hash;
-use crate::base::id::{AccountId, Currency, Slot};
-use crate::base::money::Money;
-use crate::base::packed::Unpacker;
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::body::bill::BillBody;
-use crate::billing::body::codec::decode;
-use crate::billing::body::overview::Overview;
-use crate::billing::invoicing::cycle::{Cycles, IssuedBill};
-use crate::billing::invoicing::kind::Kind;
 use crate::machine::command::StoredCycle;
 use crate::machine::encoding::wire_pages::HistoryPage;
 use crate::machine::invoicing::archive::read_series;
-use crate::machine::invoicing::contents::{ContentId, PageReader};
+use crate::machine::invoicing::contents::PageReader;
 use crate::machine::invoicing::fold_source::FoldCounter;
 use crate::machine::invoicing::history::{read_amendments, read_record};
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{Blobs, ContractVersion, SlotData};
 use crate::machine::v3::old_pages::{OldClose, OldRow, PlainWriters};
-use crate::pricing::catalogue::Catalogue;
 
 /// Serves slot after slot. Only the bills of releases up to 0.3.0 need it, since those are rated again.
 #[derive(Default)]
@@ -166,7 +167,6 @@ impl IssuedMonth<'_> {
     }
 
     /// A customer's contract versions, including those that were archived with this cycle.
-    #[doc(hidden)]
     pub fn contracts(&self, customer: &Customer) -> Option<Vec<ContractVersion>> {
         let amendments = match self.customers.get(customer.name().as_str()) {
             Some(StoredMonth::Record(record)) => record,

@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
-use crate::base::hash::Hash;
-use crate::base::time::CycleId;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::time::CycleId;
+
 use crate::machine::encoding::wire_records::PageId;
 use crate::machine::encoding::wire_values::{cycle, hash};
 

@@ -6,11 +6,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use prost::Message;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::CycleId;
 
 use super::page_entry::{ANY_CUSTOMERS, PageEntry};
-use crate::base::hash::Hash;
-use crate::base::id::AccountId;
-use crate::base::time::CycleId;
 use crate::machine::command::Effect;
 use crate::machine::encoding::wire_pages::HistoryPage;
 use crate::machine::invoicing::contents::emit;

@@ -9,10 +9,9 @@ use std::ops::Range;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
+use reckoner_core::base::packed::{Pack, Unpacker};
 
-use crate::base::packed::{Pack, Unpacker};
-
-/// The field numbers of `billing::body::wire::Body` with which a new part begins.
+/// The field numbers of `reckoner_rating::body::wire::Body` with which a new part begins.
 const PART_STARTS: [u32; 9] = [10, 11, 13, 14, 15, 16, 19, 30, 40];
 
 /// Numbers parts in the order in which they first come.
@@ -110,9 +109,10 @@ pub(super) fn skip_body<'r>(row: &mut Unpacker<'r>) -> Result<Unpacker<'r>, &'st
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::billing::body::wire::Body;
     use prost::Message as _;
+    use reckoner_rating::body::wire::Body;
+
+    use super::*;
 
     fn round_trip(bodies: &[Vec<u8>]) -> usize {
         let (mut writer, mut rows) = (PartWriter::default(), Vec::new());

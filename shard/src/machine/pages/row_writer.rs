@@ -6,20 +6,20 @@ use std::ops::Range;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use prost::Message;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::packed::{Pack, hash_bytes};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::usage::counter::{SideCell, lane_of};
+use reckoner_core::usage::observation::ObservationKey;
+use reckoner_rating::invoicing::cycle::{Cycles, Phase};
 
 use super::parts::PartWriter;
-use crate::base::id::AccountId;
-use crate::base::money::Money;
-use crate::base::packed::{Pack, hash_bytes};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::cycle::{Cycles, Phase};
 use crate::machine::encoding::snapshot_cycles::cycles_to_wire;
 use crate::machine::encoding::snapshot_rows::{dimensions_to_wire, observation_to_wire};
 use crate::machine::encoding::wire_pages::ClosedPage;
 use crate::machine::encoding::wire_state::Metric;
 use crate::machine::state::SlotData;
-use crate::usage::counter::{SideCell, lane_of};
-use crate::usage::observation::ObservationKey;
 
 /// One customer's closed cycle.
 pub(in crate::machine) struct NewRow<'a> {

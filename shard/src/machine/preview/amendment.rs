@@ -3,19 +3,20 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::base::id::AccountId;
-use crate::base::refusal::Refusal;
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::body::bill::{BillBody, postings};
-use crate::billing::body::codec::{body_hash, encode};
-use crate::billing::invoicing::billing_run::BillingRunResult;
-use crate::billing::invoicing::cycle::BillHash;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::placement::slot_of;
+use reckoner_rating::body::bill::{BillBody, postings};
+use reckoner_rating::body::codec::{body_hash, encode};
+use reckoner_rating::invoicing::billing_run::BillingRunResult;
+use reckoner_rating::invoicing::cycle::BillHash;
+
 use crate::machine::apply::roots_of_command;
 use crate::machine::command::Command;
 use crate::machine::query::View;
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{Blobs, RootRow};
-use crate::placement::slot_of;
 
 /// A customer after a retroactive amendment that was not applied.
 pub struct AmendmentPreview {

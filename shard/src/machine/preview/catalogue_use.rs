@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::calendar::day_of_month;
-use crate::base::id::{AccountId, CatalogueName, MeterId, SkuId};
-use crate::base::time::{CycleId, Timestamp};
+use reckoner_core::base::calendar::day_of_month;
+use reckoner_core::base::id::{AccountId, CatalogueName, MeterId, SkuId};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::catalogue::{Catalogue, SkuIndex};
+
 use crate::machine::customers::catalogues::first_changeable;
 use crate::machine::query::View;
 use crate::machine::record::customer::Customer;
 use crate::machine::state::SlotData;
-use crate::pricing::catalogue::{Catalogue, SkuIndex};
 
 /// The billing cycles of a catalogue's customers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +44,6 @@ impl CatalogueUse {
 }
 
 impl View {
-    #[doc(hidden)]
     pub fn catalogue_use(&self, name: &CatalogueName) -> CatalogueUse {
         let customers = self.slots.values().flat_map(|data| {
             let number = data.catalogues.iter().position(|known| known == name);
@@ -62,7 +62,6 @@ impl View {
 
     /// The customers whose wave a `next` version takes live, each with a cycle that stays in shadow because it already
     /// has a shadow bill.
-    #[doc(hidden)]
     pub fn kept_in_shadow(&self, base: &Catalogue, next: &Catalogue) -> Vec<(AccountId, CycleId)> {
         let (going_live, mut kept) = (base.wave_change(next).going_live, Vec::new());
         for data in self.slots.values().filter(|_| !going_live.is_empty()) {
@@ -85,7 +84,6 @@ impl View {
 
     /// The SKUs whose counted usage would get another price from a `next` version that replaces `base`, each with the
     /// first such cycle.
-    #[doc(hidden)]
     pub fn repriced_usage(&self, base: &Catalogue, next: &Catalogue) -> BTreeMap<SkuId, CycleId> {
         let start = next.effective.start();
         let differs = |sku: &SkuIndex| next.first_price_difference(base, base.sku(*sku).id.as_str(), start).is_some();

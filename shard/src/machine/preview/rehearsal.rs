@@ -2,22 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::id::Slot;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::Timestamp;
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::slot_of;
+use reckoner_core::usage::deduplication::Deduplication;
+use reckoner_core::usage::series::SeriesIndex;
+
 use crate::machine::apply::roots_of_command;
 use crate::machine::command::{Command, CommandOutcome, Outcome};
 use crate::machine::customers::catalogues::needed_blob;
 use crate::machine::encoding::codec::{Entry, decode_outcome};
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, LiveSlot, State};
-use crate::placement::slot_of;
-use crate::usage::deduplication::Deduplication;
-use crate::usage::series::SeriesIndex;
 
 impl Command {
     /// The slots of the customers that the command changes.
-    #[doc(hidden)]
     pub fn customer_slots(&self) -> Vec<Slot> {
         roots_of_command(self).iter().map(|root| slot_of(root.as_str())).collect()
     }
@@ -26,7 +26,6 @@ impl Command {
 impl View {
     /// The first of some document commands that the shard would reject, with its position. The view must have the
     /// customers' slots, and all slots for a catalogue version.
-    #[doc(hidden)]
     pub fn rehearse(&self, commands: &[Command], now: Timestamp, blobs: &dyn Blobs) -> Option<(usize, Refusal)> {
         let mut state = self.scratch_copy(&commands.iter().flat_map(Command::customer_slots).collect());
         let rejection = state.rehearse(commands.iter(), now, blobs);

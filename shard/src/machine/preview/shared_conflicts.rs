@@ -3,11 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::CycleId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::catalogue::Catalogue;
+
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{Blobs, CatalogueVersion, State, governing};
-use crate::pricing::catalogue::Catalogue;
 
 /// Customers that a rejection names.
 const LISTED_MAX: usize = 10;

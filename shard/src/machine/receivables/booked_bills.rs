@@ -1,17 +1,18 @@
 //! Decides which bills enter the receivables ledger.
 
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_ledger::ledger::Reversal;
+use reckoner_ledger::session::AMOUNT_LIMIT;
+use reckoner_ledger::storage::payer_table::PayerKey;
+use reckoner_rating::invoicing::cycle::IssuedBill;
+use reckoner_rating::invoicing::kind::Kind;
+use reckoner_rating::sales::Sale;
+
 use super::bookkeeping::Bookkeeper;
-use crate::base::id::AccountId;
-use crate::base::money::Money;
-use crate::base::rules::{Feature, supports};
-use crate::billing::invoicing::cycle::IssuedBill;
-use crate::billing::invoicing::kind::Kind;
-use crate::billing::sales::Sale;
-use crate::books::ledger::Reversal;
-use crate::books::session::AMOUNT_LIMIT;
-use crate::books::storage::payer_table::PayerKey;
 use crate::machine::state::SlotData;
-use crate::pricing::catalogue::Catalogue;
 
 impl Bookkeeper<'_> {
     /// Before machine version 4, only a collection policy gave a payer a ledger.

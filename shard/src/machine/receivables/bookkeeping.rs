@@ -5,34 +5,34 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::Message;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, CatalogueName, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::parties::party::{BillToDocument, PAYMENT_DAYS_DEFAULT};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_ledger::action::{BooksCommand, PayerAction, SlotAction};
+use reckoner_ledger::day::Day;
+use reckoner_ledger::ledger::{PaymentId, Reversal};
+use reckoner_ledger::notify::event::{Event, EventKind};
+use reckoner_ledger::notify::feed::FeedEntry;
+use reckoner_ledger::payer::{PackedPayer, Payer, Queue, WaitingPurchase};
+use reckoner_ledger::sales::payer_sales::PayerSales;
+use reckoner_ledger::session::{BookedBill, PayerClock, Session, Surroundings};
+use reckoner_ledger::storage::payer_table::PayerKey;
+use reckoner_ledger::storage::slot_books::{PlainItems, SlotBooks};
+use reckoner_rating::invoicing::cycle::{Inputs, IssuedBill};
+use reckoner_rating::invoicing::kind::Kind;
+use reckoner_rating::sales::Sale;
 
-use crate::base::hash::Hash;
-use crate::base::id::{AccountId, CatalogueName, Currency};
-use crate::base::money::Money;
-use crate::base::party::{BillToDocument, PAYMENT_DAYS_DEFAULT};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::cycle::{Inputs, IssuedBill};
-use crate::billing::invoicing::kind::Kind;
-use crate::billing::sales::Sale;
-use crate::books::action::{BooksCommand, PayerAction, SlotAction};
-use crate::books::day::Day;
-use crate::books::ledger::{PaymentId, Reversal};
-use crate::books::notify::event::{Event, EventKind};
-use crate::books::notify::feed::FeedEntry;
-use crate::books::payer::{PackedPayer, Payer, Queue, WaitingPurchase};
-use crate::books::sales::payer_sales::PayerSales;
-use crate::books::session::{BookedBill, PayerClock, Session, Surroundings};
-use crate::books::storage::payer_table::PayerKey;
-use crate::books::storage::slot_books::{PlainItems, SlotBooks};
 use crate::machine::command::{Done, Effect};
 use crate::machine::encoding::wire_pages::HistoryPage;
 use crate::machine::invoicing::contents::emit;
 use crate::machine::invoicing::history::payments_page;
 use crate::machine::record::customer::Customer;
 use crate::machine::state::{Blobs, CatalogueVersion, ContractVersion, SlotData, State, governing, unknown_root};
-use crate::pricing::catalogue::Catalogue;
 
 /// Payers of one look, which takes about a millisecond.
 const LOOK_PAYERS_MAX: usize = 256;
@@ -580,7 +580,7 @@ impl State {
 
     /// Tells the feed of a customer's slot, which has just been written to.
     pub(in crate::machine) fn tell(&mut self, root: &AccountId, kind: EventKind) {
-        if let Some(live) = self.slots[usize::from(crate::placement::slot_of(root.as_str()).0)].as_mut() {
+        if let Some(live) = self.slots[usize::from(reckoner_core::placement::slot_of(root.as_str()).0)].as_mut() {
             live.data.books_mut().tell(self.stamp, Some(root), None, kind);
         }
     }

@@ -3,24 +3,25 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{DAY, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_ledger::cash::payment::{Direction, Payment, PaymentState};
+use reckoner_ledger::day::Day;
+use reckoner_ledger::ledger::{PaymentId, total};
+use reckoner_ledger::notify::feed::Feed;
+use reckoner_ledger::notify::watch::{NEWCOMER, Watch, WatchRule};
+use reckoner_ledger::payer::{PackedPayer, Payer, Queue};
+use reckoner_ledger::storage::payer_table::PayerKey;
+use reckoner_ledger::storage::slot_books::SlotBooks;
+use reckoner_rating::body::bill::BillBody;
+
 use super::bookkeeping::{Bookkeeper, check_payer, payment_days_in};
 use super::sellers::TotalsDue;
-use crate::base::id::{AccountId, Slot};
-use crate::base::money::Money;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{DAY, Timestamp};
-use crate::billing::body::bill::BillBody;
-use crate::books::cash::payment::{Direction, Payment, PaymentState};
-use crate::books::day::Day;
-use crate::books::ledger::{PaymentId, total};
-use crate::books::notify::feed::Feed;
-use crate::books::notify::watch::{NEWCOMER, Watch, WatchRule};
-use crate::books::payer::{PackedPayer, Payer, Queue};
-use crate::books::storage::payer_table::PayerKey;
-use crate::books::storage::slot_books::SlotBooks;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, SlotData, State};
-use crate::pricing::catalogue::Catalogue;
 
 /// With so many customers waiting for their bills, background work yields to the close.
 const LARGE_CLOSE: u32 = 256;
@@ -160,7 +161,6 @@ impl State {
     }
 
     /// The books of all slots. Unlike a view, this does not make the next usage copy its counters.
-    #[doc(hidden)]
     pub fn books_of_slots(&self) -> Vec<Arc<SlotBooks>> {
         self.slots.iter().flatten().map(|live| live.data.books.clone()).collect()
     }

@@ -1,10 +1,11 @@
 //! Walks the ledgers of a slot for reports over all customers, without unpacking payments or payment methods.
 
-use crate::base::id::AccountId;
-use crate::base::money::Money;
-use crate::base::time::Timestamp;
-use crate::books::day::Day;
-use crate::books::ledger::{Item, ItemKey};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::Timestamp;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::ledger::{Item, ItemKey};
+
 use crate::machine::state::SlotData;
 
 /// A payer's items that are unpaid or unapplied.

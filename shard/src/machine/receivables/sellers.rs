@@ -1,24 +1,25 @@
 //! Marketplace sales in the machine: booking them, carrying their totals to sellers, and what readers ask.
 
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_ledger::sales::totals::{Total, TotalAction};
+use reckoner_ledger::session::Session;
+use reckoner_ledger::storage::payer_table::PayerKey;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::sales::{ListingKey, Sale, sales_of};
+use reckoner_terms::clauses::agreement::Agreements;
+use reckoner_terms::clauses::currency::Exchange;
+
 use super::bookkeeping::{BillWithSales, Bookkeeper};
-use crate::base::id::{AccountId, Slot};
-use crate::base::money::Money;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::Timestamp;
-use crate::billing::body::bill::BillBody;
-use crate::billing::sales::{ListingKey, Sale, sales_of};
-use crate::books::sales::totals::{Total, TotalAction};
-use crate::books::session::Session;
-use crate::books::storage::payer_table::PayerKey;
-use crate::contract::agreement::Agreements;
-use crate::contract::currency::Exchange;
 use crate::machine::command::Done;
-use crate::machine::metering::proceeds::count_proceeds;
-use crate::machine::metering::seller_limits::Catalogues;
+use crate::machine::metering::marketplace::proceeds::count_proceeds;
+use crate::machine::metering::marketplace::seller_limits::Catalogues;
 use crate::machine::query::View;
 use crate::machine::state::{SlotData, State};
-use crate::placement::slot_of;
-use crate::pricing::catalogue::Catalogue;
 
 /// Totals that a leader is told of at once.
 const TOTALS_MAX: usize = 2_048;

@@ -1,8 +1,9 @@
 //! Tracks the closed cycles that have usage without a charge, for the exception queue and the event feed.
 
-use crate::base::id::AccountId;
-use crate::base::time::{CycleId, Timestamp};
-use crate::books::notify::event::EventKind;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_ledger::notify::event::EventKind;
+
 use crate::machine::query::View;
 use crate::machine::state::SlotData;
 

@@ -1,11 +1,12 @@
 //! Changes a customer's alert rules, and records what the leader has measured for them.
 
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::parties::payment_terms::is_word;
+use reckoner_ledger::notify::event::EventKind;
+use reckoner_ledger::notify::watch::{Measurement, NEWCOMER, SHORTFALL_NEEDS_UPGRADE, WATCHES_MAX, Watch, WatchRule};
+
 use super::bookkeeping::Bookkeeper;
-use crate::base::payment_terms::is_word;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::books::notify::event::EventKind;
-use crate::books::notify::watch::{Measurement, NEWCOMER, SHORTFALL_NEEDS_UPGRADE, WATCHES_MAX, Watch, WatchRule};
 use crate::machine::state::SlotData;
 
 impl Bookkeeper<'_> {

@@ -1,11 +1,12 @@
 //! Tests which machine versions accept an alert rule.
 
-use crate::base::money::Money;
-use crate::base::refusal::Reason;
-use crate::books::action::{BooksCommand, SlotAction};
-use crate::books::notify::watch::WatchRule;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
+use reckoner_ledger::action::{BooksCommand, SlotAction};
+use reckoner_ledger::notify::watch::WatchRule;
+
 use crate::machine::command::{Command, Done};
-use crate::machine::tests::test_shard::{TestShard, account, home};
+use crate::machine::tests::support::test_shard::{TestShard, account, home};
 
 #[test]
 fn a_shortfall_rule_needs_machine_version_4() {

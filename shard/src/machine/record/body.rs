@@ -5,21 +5,21 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::Message;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::parties::location::Location;
+use reckoner_core::parties::residence::Residence;
+use reckoner_rating::invoicing::cycle::{CarryForward, Chain, Cycles};
+use reckoner_rating::invoicing::history::CLOSING_RECORD;
+use reckoner_terms::balance::BalanceKey;
+use reckoner_terms::changes::past_grants::PastGrants;
 
 use super::root_row::{NO_DOCUMENT, RootRow};
 use super::shared_hierarchy::{named, share};
 use super::template::Template;
-use crate::account::tree::Hierarchy;
-use crate::base::hash::Hash;
-use crate::base::id::AccountId;
-use crate::base::location::Location;
-use crate::base::money::Money;
-use crate::base::residence::Residence;
-use crate::base::time::CycleId;
-use crate::billing::invoicing::cycle::{CarryForward, Chain, Cycles};
-use crate::billing::invoicing::history::CLOSING_RECORD;
-use crate::contract::balance::BalanceKey;
-use crate::contract::past_grants::PastGrants;
 use crate::machine::customers::contract_version::ContractVersion;
 use crate::machine::encoding::snapshot_cycles::{bills_to_wire, chain_to_wire, cycles_from_wire};
 use crate::machine::encoding::snapshot_root::{

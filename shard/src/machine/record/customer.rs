@@ -4,18 +4,19 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use reckoner_core::account::tree::{Account, Hierarchy};
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::id::{AccountId, WaveName};
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::usage::day_log::DAY_BITS;
+use reckoner_rating::invoicing::cycle::Cycles;
+
 use super::body::StoredRow;
 use super::root_row::RootRow;
 use super::shared_hierarchy::named;
 use super::template::{Template, start_of};
-use crate::account::tree::{Account, Hierarchy};
-use crate::base::calendar::Calendar;
-use crate::base::id::{AccountId, WaveName};
-use crate::base::refusal::Refusal;
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::cycle::Cycles;
 use crate::machine::customers::contract_version::{AutomaticBills, ContractVersion};
-use crate::usage::day_log::DAY_BITS;
 
 /// A larger row would take too long to encode after each change.
 const BODY_BYTES_MAX: usize = 64 << 10;

@@ -1,15 +1,15 @@
 //! No outcome depends on whether a customer's row is decoded, and the record of an ordinary customer is small.
 
+use reckoner_core::base::rules::MACHINE_VERSION;
 use serde_json::json;
 
 use super::customer::TEST_BODY_BYTES_MAX;
-use crate::base::rules::MACHINE_VERSION;
 use crate::machine::changes::grants_test::{credit, grant, top_up};
 use crate::machine::changes::subscriptions_test::{change, start, with_plans_in};
 use crate::machine::command::Command;
 use crate::machine::state::State;
-use crate::machine::tests::test_bill_store::TestBillStore;
-use crate::machine::tests::test_shard::{TestShard, account, enrolment, standard, time};
+use crate::machine::tests::support::test_bill_store::TestBillStore;
+use crate::machine::tests::support::test_shard::{TestShard, account, enrolment, standard, time};
 
 /// A customer that has changed its plan, got a credit and bought a top-up, after its first close.
 pub(in crate::machine) fn after_a_month(machine: u32) -> TestBillStore {

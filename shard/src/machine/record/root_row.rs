@@ -3,20 +3,21 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::account::tree::Hierarchy;
-use crate::base::hash::Hash;
-use crate::base::id::AccountId;
-use crate::base::location::Location;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::residence::Residence;
-use crate::base::rules::Rules;
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::billing_run::Plan;
-use crate::billing::invoicing::cycle::Cycles;
-use crate::contract::past_grants::PastGrants;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::Rules;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::parties::location::Location;
+use reckoner_core::parties::residence::Residence;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::invoicing::billing_run::Plan;
+use reckoner_rating::invoicing::cycle::Cycles;
+use reckoner_terms::changes::past_grants::PastGrants;
+
 use crate::machine::command::CatalogueVersion;
 use crate::machine::customers::contract_version::ContractVersion;
-use crate::pricing::catalogue::Catalogue;
 
 /// In place of the hash of a hierarchy's document, where no document says what it is now.
 pub(in crate::machine) const NO_DOCUMENT: Hash = [0; 32];
@@ -56,7 +57,6 @@ pub struct RootRow {
     pub location: Location,
     /// Oldest first. Those that no open cycle has any more may still be listed.
     pub earlier_addresses: Vec<EarlierAddress>,
-    #[doc(hidden)]
     pub past_grants: PastGrants,
 }
 

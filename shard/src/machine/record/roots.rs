@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::sorted_map::SortedMap;
+use reckoner_core::usage::chunks::Chunks;
+
 use super::customer::Customer;
 use super::root_row::RootRow;
 use super::standings::{CycleStanding, Standings};
-use crate::base::id::AccountId;
-use crate::base::sorted_map::SortedMap;
 use crate::machine::v3::cohort_state::Cohorts;
-use crate::usage::chunks::Chunks;
 
 /// The customers of one slot. Numbers never change.
 #[derive(Clone, Debug, Default)]

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
+use reckoner_core::account::document::Close;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::id::AccountId;
 use xxhash_rust::xxh3::Xxh3;
-
-use crate::account::document::Close;
-use crate::account::tree::Hierarchy;
-use crate::base::id::AccountId;
 
 /// The name in a shared hierarchy, which must not keep the name of a deleted customer in memory.
 const PLACEHOLDER: &str = "customer";
@@ -57,8 +56,9 @@ fn look_up(hierarchy: Hierarchy) -> Arc<Hierarchy> {
 
 #[cfg(test)]
 mod tests {
+    use reckoner_core::account::document::{Grace, HierarchyDocument};
+
     use super::*;
-    use crate::account::document::{Grace, HierarchyDocument};
 
     /// Each test has its own catalogue, because tests share the table.
     fn single(name: &str, catalogue: &str, hours: u32) -> Arc<Hierarchy> {

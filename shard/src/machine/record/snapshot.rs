@@ -6,22 +6,22 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use prost::Message;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::packed::{Pack, Unpacker, hash_bytes};
+use reckoner_core::parties::residence::Residence;
+use reckoner_core::usage::series::NONE;
 
 use super::body::StoredRow;
 use super::customer::{Customer, Traits};
 use super::roots::Roots;
 use super::shared_hierarchy::share;
 use super::template::Template;
-use crate::account::tree::Hierarchy;
-use crate::base::calendar::Calendar;
-use crate::base::hash::Hash;
-use crate::base::packed::{Pack, Unpacker, hash_bytes};
-use crate::base::residence::Residence;
 use crate::machine::customers::contract_version::AutomaticBills;
 use crate::machine::encoding::snapshot_root::{hierarchy_from_wire, hierarchy_to_wire};
 use crate::machine::encoding::wire_records::{ListedHierarchy, ListedTemplate, Records};
 use crate::machine::encoding::wire_values::{account, cycle, text};
-use crate::usage::series::NONE;
 
 /// A part ends with the record that takes it past this size.
 const PART_BYTES: usize = 512 << 10;

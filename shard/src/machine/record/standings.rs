@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use reckoner_core::account::document::Grace;
+use reckoner_core::base::time::{CycleId, Timestamp};
+
 use super::customer::Customer;
-use crate::account::document::Grace;
-use crate::base::time::{CycleId, Timestamp};
 
 /// Where the cycles of a customer stand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

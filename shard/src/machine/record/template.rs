@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::base::hash::Hash;
-use crate::base::refusal::Refusal;
-use crate::base::time::{CycleId, DAY, Timestamp};
-use crate::contract::holdings::memo::Memo;
-use crate::contract::holdings::mentions::Mentions;
-use crate::contract::standard::StandardContract;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_terms::holdings::memo::Memo;
+use reckoner_terms::holdings::mentions::Mentions;
+use reckoner_terms::standard::StandardContract;
+
 use crate::machine::customers::automatic_bills::AutomaticBills;
 
 static TEMPLATES: Memo<Template> = Memo::new();

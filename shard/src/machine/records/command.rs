@@ -1,8 +1,7 @@
 //! The log commands of the usage archive.
 
+use reckoner_core::base::id::AccountId;
 use serde::{Deserialize, Serialize};
-
-use crate::base::id::AccountId;
 
 /// Each is safe to repeat. The log stores variants by position, so new ones are appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::hash::Hash;
-use crate::base::id::{AccountId, Slot};
-use crate::base::time::Timestamp;
-use crate::placement::SlotRange;
-use crate::usage::archive_rows::{ArchiveRecord, ArchiveRow, BLOCK_FORMAT, write_record};
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::SlotRange;
+use reckoner_core::usage::archive_rows::{ArchiveRecord, ArchiveRow, BLOCK_FORMAT, write_record};
 
 /// A block is sealed when it has this many bytes.
 const BLOCK_BYTES: usize = 1 << 20;

@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::{HOUR, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::archive_rows::{ArchiveRow, ArchiveRows};
+use reckoner_core::usage::segment::{Batch, PROPERTIES_BYTES_MAX};
+use reckoner_core::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
 use serde_json::json;
 
 use super::{ArchiveCommand, FILE_BLOCKS_MAX};
-use crate::base::id::Slot;
-use crate::base::refusal::Reason;
-use crate::base::time::{HOUR, Timestamp};
 use crate::machine::command::{Command, Done};
 use crate::machine::moves::slot_migration_test::{empty, move_all};
 use crate::machine::state::State;
-use crate::machine::tests::test_shard::*;
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::archive_rows::{ArchiveRow, ArchiveRows};
-use crate::usage::segment::{Batch, PROPERTIES_BYTES_MAX};
-use crate::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+use crate::machine::tests::support::test_shard::*;
 
 const NUMBERED: HeadMode = HeadMode::Sequenced { epoch: 1, previous: None };
 

@@ -1,11 +1,11 @@
 //! The outbox in a snapshot. Its parts are merged in order, lists growing.
 
 use prost::Message;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::SlotRange;
 
 use super::outbox::{Block, Outbox};
-use crate::base::id::AccountId;
-use crate::base::time::Timestamp;
-use crate::placement::SlotRange;
 
 /// Blocks or erasures in one part.
 const PART_ROWS: usize = 8_192;

@@ -3,22 +3,22 @@
 use std::sync::Arc;
 
 use prost::Message as _;
+use reckoner_core::base::formats;
+use reckoner_core::base::id::{AccountId, ProducerId, Slot};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::placement::slot_of;
+use reckoner_core::usage::deduplication::PRODUCERS_MAX;
+use reckoner_core::usage::ids::producer_hash;
 
 use super::request::{InheritedProducers, Takeover};
-use crate::base::formats;
-use crate::base::id::{AccountId, ProducerId, Slot};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::CycleId;
 use crate::machine::command::Done;
 use crate::machine::encoding::wire_state::Archive;
 use crate::machine::metering::load::load;
-use crate::machine::metering::seller_limits::Catalogues;
+use crate::machine::metering::marketplace::seller_limits::Catalogues;
 use crate::machine::query::View;
 use crate::machine::state::State;
-use crate::placement::slot_of;
-use crate::usage::deduplication::PRODUCERS_MAX;
-use crate::usage::ids::producer_hash;
 
 impl State {
     pub(in crate::machine) fn take_over(&mut self, request: &Takeover, generation: u32) -> Result<Done, Refusal> {

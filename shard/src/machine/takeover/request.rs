@@ -1,10 +1,9 @@
 //! The log command that loads counters, bill counts and producers, and its encoding.
 
+use reckoner_core::base::id::{AccountId, ProducerId};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::placement::SLOTS;
 use serde::{Deserialize, Serialize};
-
-use crate::base::id::{AccountId, ProducerId};
-use crate::base::refusal::{Reason, Refusal};
-use crate::placement::SLOTS;
 
 /// Bytes of one command, so that usage waits only briefly behind it.
 pub const TAKEOVER_BYTES_MAX: usize = 2 << 20;

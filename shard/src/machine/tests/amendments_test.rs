@@ -1,18 +1,18 @@
 //! Retroactive amendments, by hand arithmetic. Usage is service `s`, at 0.01 a byte, and the first cycle is 2024-09.
 
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::body::bill::Source;
+use reckoner_rating::invoicing::kind::{Cause, Kind, Void};
+use reckoner_terms::balance::BalanceKind;
+use reckoner_terms::document::ContractDocument;
 use serde_json::{Value, json};
 
-use super::test_bill_store::{TestBillStore, money};
-use super::test_shard::{TestShard, account, cycle, document};
-use crate::base::money::Money;
-use crate::base::refusal::Reason;
-use crate::billing::body::bill::Source;
-use crate::billing::invoicing::kind::{Cause, Kind, Void};
-use crate::contract::balance::BalanceKind;
-use crate::contract::document::ContractDocument;
+use super::support::test_bill_store::{TestBillStore, money};
+use super::support::test_shard::{TestShard, account, cycle, document};
 use crate::machine::command::{BilledRoot, Command, Done};
-use crate::placement::slot_of;
-use crate::pricing::catalogue::Catalogue;
 
 const MONTHS: [&str; 3] = ["2024-09", "2024-10", "2024-11"];
 

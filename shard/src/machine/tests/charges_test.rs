@@ -2,15 +2,18 @@
 //! what must hold for any of them.
 
 use proptest::prelude::*;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::usage::record::UsageRecord;
+use reckoner_rating::body::bill::{BillBody, Line, Source, UnpricedReason};
+use reckoner_rating::body::codec::{decode, encode};
+use reckoner_rating::body::explain::explain;
 use serde_json::{Value, json};
 
-use crate::base::refusal::Reason;
-use crate::billing::body::bill::{BillBody, UnpricedReason};
-use crate::billing::body::codec::{decode, encode};
-use crate::billing::body::explain::explain;
-use crate::billing::case::{Case, show};
 use crate::machine::simulate::{SimulateError, Simulation, SimulationResult, simulate};
-use crate::usage::record::UsageRecord;
+
+#[path = "../../../../tests/support/bill_line.rs"]
+mod bill_line;
+use self::bill_line::show;
 
 /// A catalogue of one meter and price `p` for `a` and `b` of root `root`, perhaps with a contract.
 pub(super) struct Shop {
@@ -295,7 +298,6 @@ fn named_hours_price_what_was_used_in_them() {
     rows[1].corrects = Some("r-0".to_owned());
     let (bodies, rejections) = shop.run(&rows);
     assert_eq!((lines(&bodies), rejections), (vec!["usage a m 1 3 2 6".to_owned()], vec![]));
-    Case::new(shop.catalogue.clone()).usage(&["a s m - 5 8", "a s m - -2 20"]).check(&["usage a m 1 3 2 6"]);
     // A fee for nothing is due at the SKU that is subscribed to.
     shop.catalogue["prices"][0]["minimum"] = json!("9");
     shop.catalogue["skus"].as_array_mut().unwrap().push(json!({"id": "rest", "unit": "units", "rate": "1",

@@ -1,14 +1,14 @@
 //! Commitments through whole years, with late usage. A unit of usage costs 1.
 
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::base::time::CycleId;
+use reckoner_rating::floors::figures::ShortfallFigures;
 use serde_json::{Value, json};
 
-use super::test_bill_store::TestBillStore;
-use super::test_shard::{TestShard, account, cycle};
-use crate::base::money::Money;
-use crate::base::refusal::Reason;
-use crate::base::rules::MACHINE_VERSION;
-use crate::base::time::CycleId;
-use crate::billing::floors::figures::ShortfallFigures;
+use super::support::test_bill_store::TestBillStore;
+use super::support::test_shard::{TestShard, account, cycle};
 use crate::machine::command::Command;
 
 const FIRST: &str = "2024-09";

@@ -1,19 +1,19 @@
 //! The lines of credit notes and the rounding of taxes, by hand arithmetic. Usage is service `s`, at 0.01 a byte.
 
+use reckoner_core::base::money::{Money, SCALE};
+use reckoner_core::base::rules::{MACHINE_VERSION, Rules};
+use reckoner_core::base::wide::power_of_ten;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::adjustments::refund::{LineError, check_line, refund_under};
+use reckoner_rating::body::bill::{BillBody, Line, LineKind, Source};
+use reckoner_rating::body::codec::{decode, encode};
+use reckoner_rating::input::FoldError;
+use reckoner_rating::invoicing::kind::{Cause, CreditedUsage, Refund};
 use serde_json::{Value, json};
 
-use super::test_bill_store::TestBillStore;
-use super::test_shard::{TestShard, account, document};
-use crate::base::money::{Money, SCALE};
-use crate::base::rules::{MACHINE_VERSION, Rules};
-use crate::base::wide::power_of_ten;
-use crate::billing::adjustments::refund::{LineError, check_line, refund_under};
-use crate::billing::body::bill::{BillBody, Line, LineKind, Source};
-use crate::billing::body::codec::{decode, encode};
-use crate::billing::input::FoldError;
-use crate::billing::invoicing::kind::{Cause, CreditedUsage, Refund};
+use super::support::test_bill_store::TestBillStore;
+use super::support::test_shard::{TestShard, account, document};
 use crate::machine::command::Command;
-use crate::pricing::catalogue::Catalogue;
 
 /// acme on plans of 3,650 and 4,015 for the 365 days from 1 September 2024, if it subscribes.
 struct Customer {

@@ -1,12 +1,12 @@
 //! What a correction or a contract's end does to other months, by hand arithmetic. Bytes cost a cent.
 
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::pricing::catalogue::Catalogue;
 use serde_json::json;
 
-use super::test_bill_store::{TestBillStore, money};
-use super::test_shard::{TestShard, document};
-use crate::base::refusal::Reason;
+use super::support::test_bill_store::{TestBillStore, money};
+use super::support::test_shard::{TestShard, document};
 use crate::machine::command::Command;
-use crate::pricing::catalogue::Catalogue;
 
 const VAT: &str = r#"{"id":"vat","mechanism":"tax","rates":[{"name":"VAT","percent":"20"}]}"#;
 const COMMITMENT: &str = r#"{"id":"deal","mechanism":"commitment","years":["100"]}"#;

@@ -3,15 +3,15 @@
 //! Verdicts, counters, contracts and every bill with its number and its chain must be equal.
 
 use proptest::prelude::*;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_ledger::action::{PayerAction, SlotAction};
+use reckoner_ledger::cash::payment::Route;
+use reckoner_rating::invoicing::kind::Cause;
 
-use super::test_node::*;
-use crate::base::rules::MACHINE_VERSION;
-use crate::base::time::{CycleId, DAY, Timestamp};
-use crate::billing::invoicing::kind::Cause;
-use crate::books::action::{PayerAction, SlotAction};
-use crate::books::cash::payment::Route;
+use super::support::test_node::*;
+use super::support::test_shard::*;
 use crate::machine::command::{Command, Done};
-use crate::machine::tests::test_shard::*;
 
 const CUSTOMERS: usize = 8;
 

@@ -9,26 +9,27 @@ use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use super::extremes_draw::{Draw, NAMES, ROOTS, USAGE_TYPES, catalogues, command, contract, hierarchy};
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::{CycleId, DAY, HOUR, Timestamp};
+use reckoner_core::placement::{SlotRange, slot_of};
+use reckoner_core::usage::segment::Reference;
+use reckoner_core::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+use reckoner_rating::adjustments::refund::refund_under;
+use reckoner_rating::body::bill::{BillBody, postings};
+use reckoner_rating::body::codec::{body_hash, encode};
+use reckoner_rating::invoicing::cycle::BillHash;
+use reckoner_rating::invoicing::kind::Cause;
+
 use super::processor_time::processor_time;
-use super::test_shard::{Row, TestShard, account, key, rows, subscription_events};
-use crate::base::hash::Hash;
-use crate::base::id::AccountId;
-use crate::base::time::{CycleId, DAY, HOUR, Timestamp};
-use crate::billing::adjustments::refund::refund_under;
-use crate::billing::body::bill::{BillBody, postings};
-use crate::billing::body::codec::{body_hash, encode};
-use crate::billing::invoicing::cycle::BillHash;
-use crate::billing::invoicing::kind::Cause;
+use super::support::extremes_draw::{Draw, NAMES, ROOTS, USAGE_TYPES, catalogues, command, contract, hierarchy};
+use super::support::test_shard::{Row, TestShard, account, key, rows, subscription_events};
 use crate::machine::command::*;
 use crate::machine::encoding::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use crate::machine::invoicing::billing_runs::UsageSelection;
 use crate::machine::invoicing::due::{Due, DueStep};
 use crate::machine::query::View;
 use crate::machine::state::State;
-use crate::placement::{SlotRange, slot_of};
-use crate::usage::segment::Reference;
-use crate::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
 
 /// Histories of a normal run, and entries of each.
 const SEEDS: u64 = 24;
@@ -349,7 +350,10 @@ impl World {
         for name in ["p", "q", "r", "s"] {
             let is_known = self.shard.state.epochs().get(name, self.shard.stamp).is_some();
             if !is_known && !self.draw.one_in(10) {
-                self.send(vec![Command::FenceProducer { producer: super::test_shard::producer(name), epoch: 1 }]);
+                self.send(vec![Command::FenceProducer {
+                    producer: super::support::test_shard::producer(name),
+                    epoch: 1,
+                }]);
             }
         }
         let mut writer = Writer::new();

@@ -1,8 +1,8 @@
 //! Everyday events in the life of an imported customer. Amounts are by hand arithmetic.
 
-use super::test_node::*;
+use super::support::test_node::*;
+use super::support::test_shard::*;
 use crate::machine::command::Command;
-use crate::machine::tests::test_shard::*;
 
 /// Customer `c0`, from 1 September 2024 on.
 fn imported(clauses: &str, rest: &str) -> TestNode {

@@ -9,15 +9,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use proptest::strategy::{Strategy as _, ValueTree as _};
 use proptest::test_runner::TestRunner;
 use prost::Message as _;
+use reckoner_core::base::packed::{Pack, Unpacker};
+use reckoner_core::placement::{SLOTS, SlotRange};
 
-use super::test_shard::*;
-use crate::base::packed::{Pack, Unpacker};
+use super::support::test_shard::*;
 use crate::machine::command::*;
 use crate::machine::encoding::snapshot_rows::{verified, with_checksum};
 use crate::machine::encoding::wire_state::SlotPart;
 use crate::machine::metering::random_usage_test::{Model, begin, steps};
 use crate::machine::moves::slot_migration_test::empty;
-use crate::placement::{SLOTS, SlotRange};
 
 /// Histories within which a fault must be found: about three times what it took when this was written, or more.
 const BUDGET: usize = 60;

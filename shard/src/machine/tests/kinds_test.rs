@@ -1,16 +1,16 @@
 //! The kinds of bills through the whole machine, by hand arithmetic: interim bills by date and threshold, purchases,
 //! prepayments, shortfalls and refunds; what is due when, what comes once, and what all bills of a cycle come to.
 
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::invoicing::kind::{Cause, CreditedUsage, Refund};
 use serde_json::json;
 
-use super::test_bill_store::{TestBillStore, money};
-use super::test_shard::{TestShard, account, cycle, document, time};
-use crate::base::money::Money;
-use crate::base::refusal::Reason;
-use crate::billing::invoicing::kind::{Cause, CreditedUsage, Refund};
+use super::support::test_bill_store::{TestBillStore, money};
+use super::support::test_shard::{TestShard, account, cycle, document, time};
 use crate::machine::command::{BilledRoot, Command, Done};
-use crate::placement::slot_of;
-use crate::pricing::catalogue::Catalogue;
 
 /// A hierarchy `acme` with interim bills; `a` and `b` pay for themselves.
 fn interim(interim: &str) -> TestBillStore {

@@ -1,18 +1,19 @@
 //! The machine's rules, each as a few lines: what is sent, what comes back, what was counted.
 
-use super::test_shard::*;
-use crate::base::id::ShardId;
-use crate::base::refusal::Reason;
-use crate::base::time::Timestamp;
-use crate::billing::invoicing::cycle::Status;
+use reckoner_core::base::id::ShardId;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::{SlotRange, slot_of};
+use reckoner_core::usage::segment::Reference;
+use reckoner_core::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+use reckoner_rating::invoicing::cycle::Status;
+
+use super::support::test_shard::*;
 use crate::machine::command::*;
 use crate::machine::encoding::codec::{decode_outcome, encode_commands, encode_outcome, encode_usage_entry};
 use crate::machine::invoicing::archive::read_archive;
 use crate::machine::invoicing::due::DueStep;
 use crate::machine::state::State;
-use crate::placement::{SlotRange, slot_of};
-use crate::usage::segment::Reference;
-use crate::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
 
 const SEQUENCED: HeadMode = HeadMode::Sequenced { epoch: 1, previous: None };
 
@@ -28,7 +29,7 @@ fn a_record_needs_an_account_a_meter_and_a_fitting_quantity() {
     }
     let class = |name: &str| {
         let attributes = vec![(name.to_owned(), "x".to_owned())];
-        crate::usage::series::SeriesKey::new(account("a"), "s", "bytes", "", "eu", attributes)
+        reckoner_core::usage::series::SeriesKey::new(account("a"), "s", "bytes", "", "eu", attributes)
     };
     check(|_| {}, "accepted");
     check(|row| row.key = key("stranger", "bytes"), "UNKNOWN_ACCOUNT");
@@ -63,7 +64,7 @@ fn ends_amounts_and_ceilings_are_checked() {
         writer.push(&PackedRecord { series, number, id: b"", quantity, start, end, amount, corrects: b"" });
         words(&shard.push(writer), 0, 1)
     };
-    let ceiling = crate::base::wide::power_of_ten(15);
+    let ceiling = reckoner_core::base::wide::power_of_ten(15);
     assert_eq!(push(1, 1, 0, None), "1 accepted");
     assert_eq!(push(2, 1, 5, Some(7)), "1 INVALID_VALUE");
     // 10^15 is the largest counter that a rate below 1 can charge; one is counted.
@@ -301,7 +302,7 @@ fn a_fold_takes_what_was_counted_and_the_archive_gives_it_back() {
     let expected = [("a".to_owned(), 2), ("acme".to_owned(), 4), ("b".to_owned(), 1)];
     assert_eq!(seen(&estimate.counters), expected);
     // Seven bytes at a cent each.
-    let bills = crate::billing::fold::fold(&estimate.input()).unwrap();
+    let bills = reckoner_rating::fold::fold(&estimate.input()).unwrap();
     assert_eq!((bills.len(), bills[0].payable.to_string()), (1, "0.07".to_owned()));
     assert!(shard.state.view().archive(&root, september).is_err());
     shard.stamp = time("2024-10-01");
@@ -450,10 +451,10 @@ fn hostile_bytes_never_panic() {
 
 #[test]
 fn one_account_has_so_many_series() {
-    let max = crate::usage::series::SERIES_PER_ACCOUNT_MAX as u64;
+    let max = reckoner_core::usage::series::SERIES_PER_ACCOUNT_MAX as u64;
     let mut shard = TestShard::acme();
     let of = |name: &str, number: u64| Row {
-        key: crate::usage::series::SeriesKey::new(
+        key: reckoner_core::usage::series::SeriesKey::new(
             account(name),
             "s",
             "bytes",

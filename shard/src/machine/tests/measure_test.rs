@@ -1,14 +1,15 @@
 //! What applying costs, in nanoseconds of processor time a record, once every counter has been touched. Not a test of
 //! anything but speed, so it runs only when asked for: `cargo test --release -p reckoner-shard --lib measure --
 //! --ignored --nocapture`.
-use super::test_shard::*;
-use crate::base::id::Slot;
-use crate::base::time::{SECOND, Timestamp};
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::time::{SECOND, Timestamp};
+use reckoner_core::placement::slot_of;
+use reckoner_core::usage::segment::{Batch, Reference};
+use reckoner_core::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+use reckoner_core::usage::series::SeriesKey;
+
+use super::support::test_shard::*;
 use crate::machine::encoding::codec::encode_usage_entry;
-use crate::placement::slot_of;
-use crate::usage::segment::{Batch, Reference};
-use crate::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
-use crate::usage::series::SeriesKey;
 
 const BATCH: usize = 10_000;
 const CLASSES: usize = 10;
@@ -120,7 +121,7 @@ fn processor_time() -> f64 {
 fn measure(name: &str, roots: usize, accounts: usize, by_id: bool, popular: bool) {
     const BATCHES: usize = 100;
     let (mut shard, addresses) = shard(roots, accounts);
-    let mut pusher = Pusher { by_id, last: vec![None; usize::from(crate::placement::SLOTS)], number: 0 };
+    let mut pusher = Pusher { by_id, last: vec![None; usize::from(reckoner_core::placement::SLOTS)], number: 0 };
 
     // Every counter once: what is measured is the steady state.
     for some in addresses.chunks(BATCH) {

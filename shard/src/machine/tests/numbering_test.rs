@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::pricing::catalogue::Catalogue;
 use serde_json::json;
 
-use super::test_node::*;
-use crate::base::refusal::Reason;
-use crate::base::rules::MACHINE_VERSION;
+use super::support::test_node::*;
+use super::support::test_shard::*;
 use crate::machine::command::{Command, Done};
 use crate::machine::invoicing::due::DueStep;
-use crate::machine::tests::test_shard::*;
-use crate::pricing::catalogue::Catalogue;
 
 /// A slot of three imported customers, with the counters of the metadata group.
 struct Issuer {

@@ -3,20 +3,20 @@
 use std::cell::Cell;
 
 use prost::Message as _;
+use reckoner_core::account::document::Close;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::content::ContentId;
+use reckoner_core::usage::segment_writer::HeadMode;
 
-use super::test_node::*;
-use super::test_shard::*;
-use crate::account::document::Close;
-use crate::base::refusal::Reason;
-use crate::base::rules::MACHINE_VERSION;
-use crate::base::time::CycleId;
+use super::support::test_node::*;
+use super::support::test_shard::*;
 use crate::machine::command::{Command, Done, Enrolment};
 use crate::machine::encoding::wire_pages::HistoryPage;
-use crate::machine::invoicing::contents::ContentId;
 use crate::machine::invoicing::due::DueStep;
 use crate::machine::invoicing::history;
 use crate::machine::pages::issued_month::MonthPages;
-use crate::usage::segment_writer::HeadMode;
 
 #[test]
 fn imported_self_serve_negotiated_and_multi_payer_customers_close_together() {

@@ -1,16 +1,16 @@
 //! A plan that was paid for a year ends or changes, by hand arithmetic: what comes back belongs to the bill that has
 //! charged it, for refunds and in the books.
 
+use reckoner_core::base::money::Money;
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_ledger::action::{BooksCommand, PayerAction, SlotAction};
+use reckoner_rating::invoicing::kind::{Cause, Refund};
 use serde_json::{Value, json};
 
-use super::test_bill_store::{TestBillStore, money};
-use super::test_shard::{TestShard, account, document, home, time};
-use crate::base::money::Money;
-use crate::base::rules::MACHINE_VERSION;
-use crate::billing::invoicing::kind::{Cause, Refund};
-use crate::books::action::{BooksCommand, PayerAction, SlotAction};
+use super::support::test_bill_store::{TestBillStore, money};
+use super::support::test_shard::{TestShard, account, document, home, time};
 use crate::machine::command::Command;
-use crate::pricing::catalogue::Catalogue;
 
 /// acme pays 3,650 for the 365 days from 1 September 2024; 304 are left on 1 November, and 273 on 2 December. The
 /// plans `up` and `down` cost 11 and 9 a day. `rest` are further fields of the subscription.

@@ -1,13 +1,14 @@
 //! Profiles: sign-up, partial changes, and the version that each bill uses.
 
-use super::test_node::*;
-use crate::base::calendar::Calendar;
-use crate::base::party::BillToDocument;
-use crate::base::profile::{CustomerProfile, ProfileChange};
-use crate::base::refusal::Reason;
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::parties::party::BillToDocument;
+use reckoner_core::parties::profile::{CustomerProfile, ProfileChange};
+
+use super::support::test_node::*;
+use super::support::test_shard::*;
 use crate::machine::command::*;
 use crate::machine::customers::profiles::ProfileHistory;
-use crate::machine::tests::test_shard::*;
 
 fn name(text: &str) -> ProfileChange {
     ProfileChange { name: Some(text.to_owned()), ..ProfileChange::default() }

@@ -8,7 +8,8 @@ use super::charges_test::{Shop, merge};
 fn charges_that_make_no_sense_are_refused() {
     fn check(meter: Value, price: Value, expected: &[&str]) {
         let shop = Shop::new(meter, price);
-        let document: crate::pricing::document::CatalogueDocument = serde_json::from_value(shop.catalogue).unwrap();
+        let document: reckoner_core::pricing::document::CatalogueDocument =
+            serde_json::from_value(shop.catalogue).unwrap();
         let found: Vec<String> = document.check().iter().map(ToString::to_string).collect();
         assert_eq!(found.len(), expected.len(), "{found:#?}");
         for (found, expected) in found.iter().zip(expected) {
@@ -158,7 +159,7 @@ fn charges_that_make_no_sense_are_refused() {
     let mut with_fees = shop.catalogue.clone();
     with_fees["fees"] = json!([{"id": "m", "amount": "1", "period": "once", "in": "advance"},
         {"id": "f", "amount": "1", "period": "month", "prorate": "time", "days": 30}]);
-    let document: crate::pricing::document::CatalogueDocument = serde_json::from_value(with_fees).unwrap();
+    let document: reckoner_core::pricing::document::CatalogueDocument = serde_json::from_value(with_fees).unwrap();
     let found: Vec<String> = document.check().iter().map(ToString::to_string).collect();
     let expected = [
         "fees[0].id: fee m has the same id as a SKU",
@@ -174,11 +175,11 @@ fn subscriptions_that_make_no_sense_are_refused() {
         let mut shop = Shop::new(json!({}), json!({"model": "per_unit", "rate": "1"}));
         shop.catalogue["fees"] = json!([{"id": "fee", "amount": "1", "period": "month"}]);
         let catalogue = serde_json::from_value(shop.catalogue).unwrap();
-        let catalogue = crate::pricing::catalogue::Catalogue::compile(&catalogue).unwrap();
+        let catalogue = reckoner_core::pricing::catalogue::Catalogue::compile(&catalogue).unwrap();
         let mut own = json!({"id": "s", "from": "2026-09-10"});
         merge(&mut own, subscription);
         let document = json!({"kind": "Contract", "customer": "root", "effective": "2026-09", "subscriptions": [own]});
-        let document: crate::contract::document::ContractDocument = serde_json::from_value(document).unwrap();
+        let document: reckoner_terms::document::ContractDocument = serde_json::from_value(document).unwrap();
         let found: Vec<String> = document.check(Some(&catalogue), None).iter().map(ToString::to_string).collect();
         assert_eq!(found.len(), expected.len(), "{found:#?}");
         for (found, expected) in found.iter().zip(expected) {

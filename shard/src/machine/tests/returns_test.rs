@@ -1,14 +1,14 @@
 //! What comes back of a fee paid in advance or of a shortfall, by hand arithmetic: once, whatever was refunded before
 //! or is refunded after.
 
+use reckoner_core::base::money::Money;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::body::explain::explain;
+use reckoner_rating::invoicing::kind::{Cause, Refund};
 use serde_json::json;
 
-use super::test_bill_store::{TestBillStore, money};
-use super::test_shard::{TestShard, account, document};
-use crate::base::money::Money;
-use crate::billing::body::explain::explain;
-use crate::billing::invoicing::kind::{Cause, Refund};
-use crate::pricing::catalogue::Catalogue;
+use super::support::test_bill_store::{TestBillStore, money};
+use super::support::test_shard::{TestShard, account, document};
 
 /// Account `a` has a plan from October on, 92 a quarter in advance, and gives it up on the 1st of December: 31 of 92
 /// days are left. Bytes cost a cent.

@@ -2,21 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::money::Rate;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::parties::party::BillToDocument;
+use reckoner_core::parties::profile::{CustomerProfile, ProfileChange};
+use reckoner_core::pricing::order::Stage;
+use reckoner_core::pricing::postal::area::TaxArea;
+use reckoner_core::pricing::postal::revision::{ImportedStates, revise};
+use reckoner_rating::body::bill::{BillBody, Source};
+use reckoner_terms::document::ClauseDocument;
+use reckoner_terms::shared::check::check_catalogue;
 use serde_json::{Value, json};
 
-use super::test_node::*;
-use crate::base::money::Rate;
-use crate::base::party::BillToDocument;
-use crate::base::profile::{CustomerProfile, ProfileChange};
-use crate::base::refusal::Reason;
-use crate::billing::body::bill::{BillBody, Source};
-use crate::contract::document::ClauseDocument;
-use crate::contract::shared::check::check_catalogue;
+use super::support::test_node::*;
+use super::support::test_shard::*;
 use crate::machine::command::{Command, Done};
-use crate::machine::tests::test_shard::*;
-use crate::pricing::order::Stage;
-use crate::pricing::postal::area::TaxArea;
-use crate::pricing::postal::revision::{ImportedStates, revise};
 
 fn september() -> Value {
     json!({"kind": "TaxRates", "catalogue": "c", "effective": "2024-09",
@@ -73,7 +73,7 @@ fn taxes(body: &BillBody) -> String {
             *sums.entry(text).or_default() += line.amount.0;
         }
     }
-    let rows = sums.into_iter().map(|(text, sum)| format!("{text} {}", crate::base::money::Money(sum)));
+    let rows = sums.into_iter().map(|(text, sum)| format!("{text} {}", reckoner_core::base::money::Money(sum)));
     rows.collect::<Vec<_>>().join("; ")
 }
 

@@ -1,15 +1,15 @@
 //! Shared contracts and tax rates, for plain and individually stored customers. The fee is 30 a month.
 
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::rules::Rules;
+use reckoner_core::parties::residence::Residence;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_terms::shared::check::check_catalogue;
 use serde_json::{Value, json};
 
-use super::test_node::*;
-use crate::base::refusal::Reason;
-use crate::base::residence::Residence;
-use crate::base::rules::Rules;
-use crate::contract::shared::check::check_catalogue;
+use super::support::test_node::*;
+use super::support::test_shard::*;
 use crate::machine::command::Command;
-use crate::machine::tests::test_shard::*;
-use crate::pricing::catalogue::Catalogue;
 
 fn starter(effective: &str, clauses: &str) -> Value {
     let clauses: Value = serde_json::from_str(&format!("[{clauses}]")).unwrap();

@@ -1,15 +1,15 @@
 //! Loads counters, bill counts and producers from another shard.
 
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::usage::inherited_ids::key_of_id;
+use reckoner_core::usage::segment_writer::HeadMode;
 use serde_json::json;
 
-use super::test_node::*;
+use super::support::test_node::*;
+use super::support::test_shard::*;
 use super::waves_test::set_waves;
-use crate::base::refusal::Reason;
 use crate::machine::command::{Command, Done, Enrolment};
 use crate::machine::takeover::request::{InheritedProducers, NumberedProducer, Takeover};
-use crate::machine::tests::test_shard::*;
-use crate::usage::inherited_ids::key_of_id;
-use crate::usage::segment_writer::HeadMode;
 
 fn take_over(node: &mut TestNode, request: Takeover) -> Result<Done, Reason> {
     node.shard.command(Command::TakeOver(Box::new(request)))

@@ -1,12 +1,12 @@
 //! Usage during a trial of 14 days, on a plan of 30.00 a month and 0.10 a call.
 
+use reckoner_core::base::problem::Problem;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::segment_writer::HeadMode;
 use serde_json::{Value, json};
 
-use super::test_bill_store::{TestBillStore, money};
-use super::test_shard::{Row, document, key, time};
-use crate::base::problem::Problem;
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::segment_writer::HeadMode;
+use super::support::test_bill_store::{TestBillStore, money};
+use super::support::test_shard::{Row, document, key, time};
 
 fn catalogue(meter: &str, terms: &Value) -> Result<Catalogue, Vec<Problem>> {
     let mut plan = json!({"kind": "Plan", "name": "pro", "catalogue": "c", "effective": "2024-09-01", "trial_days": 14,

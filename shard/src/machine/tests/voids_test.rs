@@ -1,17 +1,17 @@
 //! Voids, one-off invoices and added prices, by hand arithmetic. Usage is service `s`, at 0.01 a byte.
 
+use reckoner_core::base::money::{Money, Rate};
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::segment_writer::HeadMode;
+use reckoner_rating::body::codec::{decode, encode};
+use reckoner_rating::invoicing::kind::{Cause, OneOff, OneOffLine, Refund, Void};
+use reckoner_rating::invoicing::one_off::adds_up;
 use serde_json::{Value, json};
 
-use super::test_bill_store::{TestBillStore, money};
-use super::test_shard::{Row, TestShard, account, catalogue, cycle, document, key, rows, time};
-use crate::base::money::{Money, Rate};
-use crate::base::refusal::Reason;
-use crate::billing::body::codec::{decode, encode};
-use crate::billing::invoicing::kind::{Cause, OneOff, OneOffLine, Refund, Void};
-use crate::billing::invoicing::one_off::adds_up;
+use super::support::test_bill_store::{TestBillStore, money};
+use super::support::test_shard::{Row, TestShard, account, catalogue, cycle, document, key, rows, time};
 use crate::machine::command::Command;
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::segment_writer::HeadMode;
 
 const VAT: &str = r#"{"id":"vat","mechanism":"tax","rates":[{"name":"VAT","percent":"19"}]}"#;
 const REVERSE_CHARGE: &str =

@@ -1,13 +1,13 @@
 //! Shadow bills, cutover and rollback, for imported customers and for those with documents of their own.
 
+use reckoner_core::base::refusal::Reason;
+use reckoner_ledger::notify::event::EventKind;
+use reckoner_rating::invoicing::kind::Cause;
 use serde_json::{Value, json};
 
-use super::test_node::*;
-use crate::base::refusal::Reason;
-use crate::billing::invoicing::kind::Cause;
-use crate::books::notify::event::EventKind;
+use super::support::test_node::*;
+use super::support::test_shard::*;
 use crate::machine::command::{Command, Done, Enrolment};
-use crate::machine::tests::test_shard::*;
 
 /// Applies a version that differs from the others only in its waves.
 pub(super) fn set_waves(node: &mut TestNode, effective: &str, waves: Value) -> Result<Done, Reason> {

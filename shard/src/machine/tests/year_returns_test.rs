@@ -1,12 +1,12 @@
 //! What a price gives back of earlier months of its contract year, by hand arithmetic: as much as was paid for them.
 
+use reckoner_core::base::money::Money;
+use reckoner_rating::invoicing::kind::{Cause, Refund};
+use reckoner_terms::balance::BalanceKey;
 use serde_json::{Value, json};
 
-use super::test_bill_store::{TestBillStore, money};
-use super::test_shard::{TestShard, account, yearly_list};
-use crate::base::money::Money;
-use crate::billing::invoicing::kind::{Cause, Refund};
-use crate::contract::balance::BalanceKey;
+use super::support::test_bill_store::{TestBillStore, money};
+use super::support::test_shard::{TestShard, account, yearly_list};
 
 /// Bills by such a price from September on.
 fn store(price: Value, contract: &str) -> TestBillStore {

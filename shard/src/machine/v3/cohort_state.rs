@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
+use reckoner_core::account::document::{Close, Grace};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_rating::invoicing::cycle::Cycles;
+
 use super::plain_root::PlainRoot;
-use crate::account::document::{Close, Grace};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::cycle::Cycles;
 use crate::machine::record::customer::Customer;
 
 /// Plain customers whose cycles stand alike.

@@ -3,19 +3,20 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::parties::location::Location;
+use reckoner_core::parties::residence::Residence;
+use reckoner_core::placement::slot_of;
+use reckoner_rating::invoicing::cycle::Phase;
+
 use super::cohort_state::{Cohort, Promotion};
 use super::plain_root::PlainRoot;
-use crate::base::location::Location;
-use crate::base::residence::Residence;
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::cycle::Phase;
 use crate::machine::customers::contract_version::Content;
 use crate::machine::invoicing::timetable::Timetable;
 use crate::machine::record::customer::Customer;
 use crate::machine::record::roots::Roots;
 use crate::machine::state::{LiveSlot, RootRow, SlotData, State};
-use crate::placement::slot_of;
 
 impl Roots {
     /// Always false from machine version 4 on.

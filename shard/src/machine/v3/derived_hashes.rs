@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::hash::Hash;
-use crate::billing::invoicing::envelope::Envelope;
+use reckoner_core::base::hash::Hash;
+use reckoner_rating::invoicing::envelope::Envelope;
+
 use crate::machine::encoding::{wire, wire_state};
 
 /// Gets a hash field and its computed value, and returns the field's true value.

@@ -1,9 +1,10 @@
 //! The result of folding a slot's plain customers, and the limits on who is closed that way.
 
-use crate::base::hash::Hash;
-use crate::base::id::AccountId;
-use crate::billing::invoicing::cycle::Posting;
-use crate::billing::sales::{ListingKey, Sale};
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::AccountId;
+use reckoner_rating::invoicing::cycle::Posting;
+use reckoner_rating::sales::{ListingKey, Sale};
+
 use crate::machine::command::PlainBill;
 
 /// A customer with more series is closed by itself, so that it holds up nobody else.

@@ -3,15 +3,16 @@
 use super::plain_corrections::numbered;
 use super::plain_page::ClosedRow;
 pub use super::plain_writers::PlainWriters;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::packed::Unpacker;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::Timestamp;
+use reckoner_rating::body::codec::body_hash;
+use reckoner_rating::invoicing::cycle::{BillHash, IssuedBill};
+
 use super::plain_writers::unless_failed;
-use crate::base::hash::Hash;
-use crate::base::id::AccountId;
-use crate::base::money::Money;
-use crate::base::packed::Unpacker;
-use crate::base::refusal::Refusal;
-use crate::base::time::Timestamp;
-use crate::billing::body::codec::body_hash;
-use crate::billing::invoicing::cycle::{BillHash, IssuedBill};
 use crate::machine::command::StoredCycle;
 use crate::machine::encoding::wire_pages::{CorrectionRow, PlainPage};
 use crate::machine::encoding::wire_state::ArchivedSeries;

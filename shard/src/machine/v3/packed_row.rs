@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use lz4_flex::block::{compress_prepend_size_with_dict, decompress_with_dict, uncompressed_size};
 use prost::Message;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::parties::location::Location;
+use reckoner_core::parties::residence::Residence;
+use reckoner_core::usage::series::NONE;
+use reckoner_rating::invoicing::cycle::Cycles;
+use reckoner_terms::changes::past_grants::PastGrants;
 
 use super::derived_hashes;
 use super::plain_extras::OwnDocuments;
-use crate::account::tree::Hierarchy;
-use crate::base::location::Location;
-use crate::base::residence::Residence;
-use crate::billing::invoicing::cycle::Cycles;
-use crate::contract::past_grants::PastGrants;
 use crate::machine::encoding::snapshot_cycles::{cycles_from_wire, cycles_to_wire};
 use crate::machine::encoding::snapshot_root::{
     address_from_wire, address_to_wire, contract_from_wire, contract_to_wire, hierarchy_from_wire, hierarchy_to_wire,
@@ -20,7 +21,6 @@ use crate::machine::encoding::snapshot_root::{
 use crate::machine::encoding::wire_state;
 use crate::machine::encoding::wire_values::{cycle, hash, text};
 use crate::machine::record::root_row::RootRow;
-use crate::usage::series::NONE;
 
 /// A larger customer is not compressed.
 const ACCOUNTS_MAX: usize = 100;

@@ -6,18 +6,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_core::account::document::{Close, Grace};
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_ledger::storage::slot_books::PlainItems;
+use reckoner_rating::invoicing::cycle::{CutRequest, Cycles};
+
 use super::cohort_state::Cohort;
 use super::plain_issue::Issuer;
 use super::plain_numbers::PlainNumbers;
 use super::plain_root::PlainCut;
-use crate::account::document::{Close, Grace};
-use crate::base::hash::Hash;
-use crate::base::id::Slot;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::invoicing::cycle::{CutRequest, Cycles};
-use crate::books::storage::slot_books::PlainItems;
 use crate::machine::command::{Done, Effect, PlainBill};
 use crate::machine::customers::catalogues::check_not_pending;
 use crate::machine::invoicing::close_progress::StageCounts;

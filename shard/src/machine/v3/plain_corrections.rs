@@ -8,35 +8,36 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use prost::Message as _;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::packed::Pack as _;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::content::ContentId;
+use reckoner_rating::annual::year_terms::is_climbed;
+use reckoner_rating::body::bill::{BillBody, postings};
+use reckoner_rating::body::codec::body_hash;
+use reckoner_rating::invoicing::cycle::{
+    BillHash, BillingRun, CycleBills, Inputs, IssuedBill, OffCycleBills, Phase, Posting, bill_hash,
+};
+use reckoner_rating::invoicing::history::CLOSING_RECORD;
+use reckoner_rating::invoicing::kind::Cause;
+use reckoner_rating::sales::{Sale, sales_of};
 
 use super::fold_result::{POSTING_BYTES_MAX, posting_bytes, sale_bytes};
 use super::plain_page::ClosedRow;
 use super::plain_rating::CorrectionBasis;
 use super::plain_root::PlainRoot;
 use super::plain_writers::PlainWriters;
-use crate::base::hash::Hash;
-use crate::base::id::{AccountId, Currency};
-use crate::base::money::Money;
-use crate::base::packed::Pack as _;
-use crate::base::refusal::Refusal;
-use crate::base::rules::{Feature, supports};
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::annual::year_terms::is_climbed;
-use crate::billing::body::bill::{BillBody, postings};
-use crate::billing::body::codec::body_hash;
-use crate::billing::invoicing::cycle::{
-    BillHash, BillingRun, CycleBills, Inputs, IssuedBill, OffCycleBills, Phase, Posting, bill_hash,
-};
-use crate::billing::invoicing::history::CLOSING_RECORD;
-use crate::billing::invoicing::kind::Cause;
-use crate::billing::sales::{Sale, sales_of};
 use crate::machine::command::{PlainCorrection, StoredCycle};
 use crate::machine::customers::contract_version::STANDARD_VERSION;
 use crate::machine::encoding::snapshot_cycles::cycles_to_wire;
 use crate::machine::encoding::wire_pages::{CorrectionRow, HistoryPage};
 use crate::machine::encoding::wire_values::{hash, posting_from_wire, posting_to_wire};
 use crate::machine::invoicing::archive::{archive, read_series, with_late};
-use crate::machine::invoicing::contents::{ContentId, PageReader, unreadable};
+use crate::machine::invoicing::contents::{PageReader, unreadable};
 use crate::machine::invoicing::fold_source::NoSource;
 use crate::machine::invoicing::history::read_record;
 use crate::machine::state::{Blobs, RootRow, SlotData};

@@ -5,14 +5,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use prost::Message as _;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::parties::location::Location;
+use reckoner_rating::invoicing::cycle::CarryForward;
+use reckoner_rating::invoicing::history::CLOSING_RECORD;
+use reckoner_terms::changes::past_grants::PastGrants;
 
-use crate::account::tree::Hierarchy;
-use crate::base::hash::Hash;
-use crate::base::location::Location;
-use crate::base::time::CycleId;
-use crate::billing::invoicing::cycle::CarryForward;
-use crate::billing::invoicing::history::CLOSING_RECORD;
-use crate::contract::past_grants::PastGrants;
 use crate::machine::customers::contract_version::ContractVersion;
 use crate::machine::encoding::wire_carried::{self, carried_from_wire, carried_to_wire};
 
@@ -40,7 +40,6 @@ pub struct OwnDocuments {
     pub jobs: Arc<VecDeque<[u8; 16]>>,
     /// The versions after the standard contract, or all if the profile has none.
     pub contracts: Vec<ContractVersion>,
-    #[doc(hidden)]
     pub past_grants: PastGrants,
 }
 

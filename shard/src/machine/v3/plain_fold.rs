@@ -10,20 +10,21 @@ use super::plain_close::is_cut;
 use super::plain_corrections::ClosedRows;
 use super::plain_root::PlainRoot;
 pub use super::plain_writers::PlainWriters;
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::body::bill::postings;
+use reckoner_rating::body::codec::body_hash;
+use reckoner_rating::sales::sales_of;
+
 use super::plain_writers::unless_failed;
 use super::v1;
-use crate::base::id::Slot;
-use crate::base::money::Money;
-use crate::base::rules::{Feature, supports};
-use crate::billing::body::bill::postings;
-use crate::billing::body::codec::body_hash;
-use crate::billing::sales::sales_of;
 use crate::machine::command::{BillDetails, PlainBill};
 use crate::machine::invoicing::contents::PageReader;
 use crate::machine::invoicing::fold_source::NoSource;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, SlotData};
-use crate::pricing::catalogue::Catalogue;
 
 /// Bytes of the balances in one row.
 const CARRIED_BYTES_MAX: usize = 32 << 10;

@@ -3,18 +3,19 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_rating::annual::year_terms::is_climbed;
+use reckoner_rating::invoicing::cycle::{BillHash, IssuedBill, LadderPostings, Late, Posting};
+use reckoner_rating::invoicing::history::CLOSING_RECORD;
+use reckoner_rating::invoicing::kind::Kind;
+
 use super::plain_corrections::numbered;
 use super::plain_extras::pack_carried;
 use super::plain_numbers::PlainNumbers;
 use super::plain_page::RowWriter;
 use super::plain_root::PlainRoot;
-use crate::base::hash::Hash;
-use crate::base::id::Currency;
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::annual::year_terms::is_climbed;
-use crate::billing::invoicing::cycle::{BillHash, IssuedBill, LadderPostings, Late, Posting};
-use crate::billing::invoicing::history::CLOSING_RECORD;
-use crate::billing::invoicing::kind::Kind;
 use crate::machine::command::{Effect, PlainBill, PlainCorrection};
 use crate::machine::encoding::wire_pages::{CorrectionRow, HistoryPage};
 use crate::machine::invoicing::cycles::{forget_counters, given_back};

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::id::Slot;
-use crate::base::refusal::Refusal;
-use crate::base::time::CycleId;
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::CycleId;
+
 use crate::machine::command::PlainBill;
 use crate::machine::numbering::assignment::InvoiceNumber;
 use crate::machine::numbering::demand::NumberDemand;

@@ -10,24 +10,26 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use prost::Message;
+use reckoner_core::base::hash::{Hash, hex};
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::packed::{Pack, Unpacker, hash_bytes};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::parties::location::Location;
+use reckoner_core::parties::numbering::NumberPattern;
+use reckoner_core::usage::counter::SideCell;
+use reckoner_core::usage::observation::ObservationKey;
+use reckoner_rating::body::bill::postings;
+use reckoner_rating::body::codec::{body_hash, encode};
+use reckoner_rating::invoicing::cycle::{BillHash, CycleBills, Cycles, Inputs, IssuedBill, Phase, Posting};
 
 use super::plain_extras::unpack_carried;
 use super::plain_rating::Rater;
 use super::plain_root::{PlainCut, PlainRoot, Profile};
 use super::v1;
 use super::wire::{PackedRoot, RootPacker};
-use crate::base::hash::{Hash, hex};
-use crate::base::id::Currency;
-use crate::base::location::Location;
-use crate::base::money::Money;
-use crate::base::numbering::NumberPattern;
-use crate::base::packed::{Pack, Unpacker, hash_bytes};
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::{Feature, supports};
-use crate::base::time::Timestamp;
-use crate::billing::body::bill::postings;
-use crate::billing::body::codec::{body_hash, encode};
-use crate::billing::invoicing::cycle::{BillHash, CycleBills, Cycles, Inputs, IssuedBill, Phase, Posting};
 use crate::machine::command::{PlainBill, StoredCycle};
 use crate::machine::encoding::snapshot_cycles::cycles_to_wire;
 use crate::machine::encoding::snapshot_rows::{cell_to_wire, dimensions_to_wire, observation_to_wire};
@@ -40,8 +42,6 @@ use crate::machine::invoicing::contents::unreadable;
 use crate::machine::invoicing::fold_source::NoSource;
 use crate::machine::numbering::assignment::InvoiceNumber;
 use crate::machine::state::{Blobs, SlotData};
-use crate::usage::counter::SideCell;
-use crate::usage::observation::ObservationKey;
 
 /// The rows of a page that is being filled.
 pub(super) struct RowWriter {

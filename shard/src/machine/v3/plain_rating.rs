@@ -2,24 +2,25 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::Rules;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::annual::year_terms::{BilledTerms, YearTerms};
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::input::FoldInput;
+use reckoner_rating::invoicing::cycle::Cycles;
+use reckoner_rating::invoicing::difference::{after, further_with_hashes, is_issued};
+use reckoner_rating::invoicing::kind::Kind;
+use reckoner_terms::balance::BalanceKey;
+
 use super::plain_root::PlainRoot;
-use crate::base::hash::Hash;
-use crate::base::money::Money;
-use crate::base::refusal::{Reason, Refusal};
-use crate::base::rules::Rules;
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::annual::year_terms::{BilledTerms, YearTerms};
-use crate::billing::body::bill::BillBody;
-use crate::billing::input::FoldInput;
-use crate::billing::invoicing::cycle::Cycles;
-use crate::billing::invoicing::difference::{after, further_with_hashes, is_issued};
-use crate::billing::invoicing::kind::Kind;
-use crate::contract::balance::BalanceKey;
 use crate::machine::invoicing::batch_rater::BatchRater;
 use crate::machine::invoicing::cycle_terms::CycleTerms;
 use crate::machine::invoicing::fold_source::{FoldCounter, NoSource};
 use crate::machine::state::Blobs;
-use crate::pricing::catalogue::Catalogue;
 
 #[derive(Default)]
 pub(super) struct Rater(pub BatchRater);

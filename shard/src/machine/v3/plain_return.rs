@@ -4,18 +4,19 @@
 
 use std::sync::Arc;
 
+use reckoner_core::account::directory::{ALWAYS, Membership};
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::CycleId;
+use reckoner_rating::invoicing::cycle::Chain;
+use reckoner_rating::invoicing::history::RECORD_BYTES_MAX;
+use reckoner_rating::invoicing::schedule::ScheduleProgress;
+use reckoner_terms::standard::StandardContract;
+
 use super::fold_result::{PLAIN_SERIES_MAX, POSTING_BYTES_MAX, posting_bytes};
 use super::plain_root::PlainRoot;
-use crate::account::directory::{ALWAYS, Membership};
-use crate::account::tree::Hierarchy;
-use crate::base::id::Slot;
-use crate::base::refusal::Refusal;
-use crate::base::rules::{Feature, supports};
-use crate::base::time::CycleId;
-use crate::billing::invoicing::cycle::Chain;
-use crate::billing::invoicing::history::RECORD_BYTES_MAX;
-use crate::billing::invoicing::schedule::ScheduleProgress;
-use crate::contract::standard::StandardContract;
 use crate::machine::command::{Done, Effect};
 use crate::machine::customers::contract_version::{AutomaticBills, ContractVersion, STANDARD_VERSION};
 use crate::machine::invoicing::history::store_records;

@@ -5,22 +5,23 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use reckoner_core::account::document::{Close, Grace};
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, CatalogueName, WaveName};
+use reckoner_core::base::rules::Rules;
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_core::parties::location::Location;
+use reckoner_core::parties::residence::Residence;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::invoicing::cycle::{CarryForward, Chain, CutCycle, Cycles, Inputs, Late, Phase};
+use reckoner_terms::clauses::agreement::Agreements;
+use reckoner_terms::standard::StandardContract;
+
 use super::plain_extras::{OwnDocuments, PlainExtras, pack_carried, unpack_carried};
-use crate::account::document::{Close, Grace};
-use crate::account::tree::Hierarchy;
-use crate::base::hash::Hash;
-use crate::base::id::{AccountId, CatalogueName, WaveName};
-use crate::base::location::Location;
-use crate::base::residence::Residence;
-use crate::base::rules::Rules;
-use crate::base::time::{CycleId, DAY, Timestamp};
-use crate::billing::invoicing::cycle::{CarryForward, Chain, CutCycle, Cycles, Inputs, Late, Phase};
-use crate::contract::agreement::Agreements;
-use crate::contract::standard::StandardContract;
 use crate::machine::customers::contract_version::ContractVersion;
 use crate::machine::record::root_row::{NO_DOCUMENT, RootRow, starts_in_shadow};
 use crate::machine::record::template::Template;
-use crate::pricing::catalogue::Catalogue;
 
 /// The terms that plain customers share.
 #[derive(Debug, PartialEq, Eq)]

@@ -2,14 +2,15 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_rating::body::bill::BillBody;
+
 use super::plain_rating::Rater;
 use super::plain_root::PlainRoot;
 use super::v1;
-use crate::billing::body::bill::BillBody;
 use crate::machine::invoicing::fold_source::NoSource;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, SlotData};
-use crate::pricing::catalogue::Catalogue;
 
 /// A customer with more counters and observations gets a stored body and archive.
 const ROW_COUNTERS_MAX: usize = 256;

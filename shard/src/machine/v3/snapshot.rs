@@ -5,12 +5,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::id::CatalogueName;
+use reckoner_core::base::packed::Pack;
+
 use super::cohort_state::Cohorts;
 use super::packed_row::{can_be_packed, compress, row_from_wire, row_to_wire, unpack};
 use super::wire::RootPacker;
-use crate::base::calendar::Calendar;
-use crate::base::id::CatalogueName;
-use crate::base::packed::Pack;
 use crate::machine::encoding::snapshot_root::{hierarchy_from_wire, hierarchy_to_wire};
 use crate::machine::encoding::snapshot_slot::{in_parts, packed};
 use crate::machine::encoding::wire_plain_rows::PlainExtras;

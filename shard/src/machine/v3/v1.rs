@@ -8,30 +8,30 @@ use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::counter::lane_of;
+use reckoner_core::usage::series::Dimensions;
+use reckoner_rating::body::bill::postings;
+use reckoner_rating::body::codec::{body_hash, encode};
+use reckoner_rating::v1::plain_bill::{
+    ItemCounter, ItemId, PlainBody, PlainBytes, PlainCustomer, PlainTerms, PlainWriter,
+};
+use reckoner_terms::contract::Contract;
+use reckoner_terms::standard::StartDates;
 
 use super::fold_result::{DoubleFold, PlainFold};
 use super::plain_root::{PlainCut, PlainRoot};
-use crate::base::hash::Hash;
-use crate::base::id::AccountId;
-use crate::base::money::Money;
-use crate::base::refusal::Refusal;
-use crate::base::time::{CycleId, Timestamp};
-use crate::billing::body::bill::postings;
-use crate::billing::body::codec::{body_hash, encode};
-use crate::billing::v1::plain_bill::{
-    ItemCounter, ItemId, PlainBody, PlainBytes, PlainCustomer, PlainTerms, PlainWriter,
-};
-use crate::contract::standard::StartDates;
-use crate::contract::terms::Contract;
 use crate::machine::command::PlainBill;
 use crate::machine::encoding::snapshot_rows::{cell_from_wire, dimensions_from_wire};
 use crate::machine::encoding::wire_state::ArchivedSeries;
 use crate::machine::invoicing::fold_source::NoSource;
 use crate::machine::query::View;
 use crate::machine::state::{Blobs, ContractVersion, SlotData};
-use crate::pricing::catalogue::Catalogue;
-use crate::usage::counter::lane_of;
-use crate::usage::series::Dimensions;
 
 /// Series of the customers whose bills are written together, at most: their sums take 6 MB.
 const BATCH_SERIES_MAX: u32 = 1 << 17;
@@ -203,6 +203,8 @@ impl CutWriter {
             });
             self.counters.push(((*item)?, sum.counted));
         }
+        #[cfg(test)]
+        injected_bug::meet(&mut self.counters);
 
         let (name, since) = (&plain.name, plain.since());
         let contract_hash = plain.profile.contract().map_or([0; 32], |standard| {
@@ -329,4 +331,16 @@ impl PlainFold {
 fn is_drawn(plain: &PlainRoot) -> bool {
     let draw = xxhash_rust::xxh3::xxh3_64_with_seed(plain.name.as_str().as_bytes(), plain.until.ordinal().into());
     draw.is_multiple_of(DRAWN_ONE_IN)
+}
+
+/// A bug that a test injects: the writer counts one record too many.
+#[cfg(test)]
+pub mod injected_bug {
+    use std::cell::Cell;
+
+    thread_local!(pub static IS_ON: Cell<bool> = const { Cell::new(false) });
+
+    pub(super) fn meet(counters: &mut [super::ItemCounter]) {
+        counters.iter_mut().take(IS_ON.get().into()).for_each(|(_, (_, records))| *records += 1);
+    }
 }

@@ -1,16 +1,17 @@
 //! Stores the result of a call as a whole contract in JSON, and checks all of it.
 
-use crate::account::tree::Hierarchy;
-use crate::base::problem::Problem;
-use crate::base::refusal::{Refusal, refusal_of};
-use crate::base::time::CycleId;
-use crate::base::work::Work;
-use crate::contract::compile::compile;
-use crate::contract::holdings::split::SplitContract;
-use crate::contract::terms::Contract;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::problem::Problem;
+use reckoner_core::base::refusal::{Refusal, refusal_of};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::base::work::Work;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_terms::compile::compile;
+use reckoner_terms::contract::Contract;
+use reckoner_terms::holdings::split::SplitContract;
+
 use crate::machine::customers::amendment::check_size;
 use crate::machine::customers::contract_version::ContractVersion;
-use crate::pricing::catalogue::Catalogue;
 
 /// The version from a cycle on, and its compiled form. It is checked only `against` a catalogue and a hierarchy.
 pub(in crate::machine) fn whole_version(

@@ -7,18 +7,19 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use prost::Message;
+use reckoner_core::account::document::Close;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{CatalogueName, Currency, Slot};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::packed::{Pack, Unpacker, hash_bytes};
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_core::parties::location::Location;
+use reckoner_core::parties::residence::Residence;
+use reckoner_core::usage::series::NONE;
 
 use super::packed_row::{documents_from_wire, documents_to_wire};
 use super::plain_extras;
 use super::plain_root::{self, PlainRoot};
-use crate::account::document::Close;
-use crate::base::hash::Hash;
-use crate::base::id::{CatalogueName, Currency, Slot};
-use crate::base::location::Location;
-use crate::base::money::Money;
-use crate::base::packed::{Pack, Unpacker, hash_bytes};
-use crate::base::residence::Residence;
-use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::machine::command::{self, Command};
 use crate::machine::encoding::wire::{self, BilledPlain, CutPlain, Profile};
 use crate::machine::encoding::wire_plain_rows::{PlainCut, PlainExtras, PlainRoots, SharedTerms};
@@ -29,7 +30,6 @@ use crate::machine::encoding::wire_values::{
 };
 use crate::machine::record::template::Template;
 use crate::machine::state::AutomaticBills;
-use crate::usage::series::NONE;
 
 impl PlainExtras {
     pub(super) fn of(root: u32, extras: &plain_extras::PlainExtras) -> PlainExtras {

@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 
 use rand::{Rng, SeedableRng, rngs::SmallRng};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::billing::invoicing::kind::Cause;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::Timestamp;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::invoicing::kind::Cause;
 use serde_json::{Value, json};
 
 use crate::billing_run::InjectedBug;

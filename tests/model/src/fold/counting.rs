@@ -3,16 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::base::time::{CycleId, DAY, HOUR, Period, Timestamp};
-use reckoner_shard::billing::input::Counter;
-use reckoner_shard::pricing::catalogue::{Catalogue, Meter, MeterIndex};
-use reckoner_shard::pricing::document::{Aggregation, Bucket, LevelRecords};
-use reckoner_shard::pricing::spread::parts;
-use reckoner_shard::usage::observation::{Entry, Join, Observation, addition_key};
-use reckoner_shard::usage::record::{UsageRecord, scaled};
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::money::Quantity;
+use reckoner_core::base::time::{CycleId, DAY, HOUR, Period, Timestamp};
+use reckoner_core::pricing::catalogue::{Catalogue, Meter, MeterIndex};
+use reckoner_core::pricing::document::{Aggregation, Bucket, LevelRecords};
+use reckoner_core::pricing::spread::parts;
+use reckoner_core::usage::observation::{Entry, Join, Observation, addition_key};
+use reckoner_core::usage::record::{UsageRecord, scaled};
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_rating::input::Counter;
 
 /// What was counted of one series, in one bucket.
 struct CountedSeries {

@@ -4,7 +4,7 @@
 use std::cell::OnceCell;
 use std::fmt;
 
-use reckoner_shard::billing::body::bill::Source;
+use reckoner_rating::body::bill::Source;
 use serde_json::{Value, json};
 
 use super::case::Case;

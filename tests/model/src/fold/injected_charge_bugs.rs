@@ -1,18 +1,17 @@
 //! Faults of what is charged beside usage, as those of `injected_bugs.rs`: fees and subscriptions, ladders over
 //! contract years, percentages of a stage, waivers by hour, currencies, groups priced by themselves.
 
-use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::body::bill::Source;
+use reckoner_core::base::money::Money;
+use reckoner_rating::body::bill::Source;
 use serde_json::{Value, json};
 
 use super::case::Case;
 use super::fault::{Fault, clauses, each, mechanism, mutated, remove};
 use crate::compare::ComparedBills;
-use crate::model::balance;
 use crate::model::calendar::{DAY, cycle_name, day, months, start_of, time_of};
 use crate::model::exact::{Total as _, exact, whole};
 use crate::model::pool::is_yearly;
-use crate::model::series;
+use crate::model::{balance, series};
 
 /// Every fault of charges beside usage.
 pub const FAULTS: &[Fault] = &[

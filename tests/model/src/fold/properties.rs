@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use num_traits::Signed;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::body::bill::{BillBody, LineKind, PricePart, Source};
-use reckoner_shard::billing::body::codec::{decode, encode};
-use reckoner_shard::pricing::order::Stage;
+use reckoner_core::base::money::Money;
+use reckoner_core::pricing::order::Stage;
+use reckoner_rating::body::bill::{BillBody, LineKind, PricePart, Source};
+use reckoner_rating::body::codec::{decode, encode};
 use serde_json::Value;
 
 use super::case::{Case, Step};
@@ -277,7 +277,7 @@ pub fn met(case: &Case, bills: &[BillBody]) -> BTreeSet<String> {
     met
 }
 
-fn line_met(case: &Case, line: &reckoner_shard::billing::body::bill::Line) -> String {
+fn line_met(case: &Case, line: &reckoner_rating::body::bill::Line) -> String {
     match &line.source {
         Source::FreeUnits { price } => format!("free units of {}", kind_of(case, price.as_str())),
         Source::FreePool { pool } => kind_of(case, pool.as_str()),
@@ -339,7 +339,7 @@ fn beside_met(case: &Case) -> Vec<String> {
 }
 
 /// What of a price or a clause made a line.
-fn parts_met(case: &Case, bill: &BillBody, line: &reckoner_shard::billing::body::bill::Line) -> Vec<String> {
+fn parts_met(case: &Case, bill: &BillBody, line: &reckoner_rating::body::bill::Line) -> Vec<String> {
     let find = |document: &Value, field: &str, id: &str| {
         list(document, field).iter().find(|own| own["id"] == id).cloned().unwrap_or_default()
     };

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::{ArgGroup, Args, ValueEnum, value_parser};
-use reckoner_shard::base::id::ProducerId;
-use reckoner_shard::base::time::Timestamp;
+use reckoner_core::base::id::ProducerId;
+use reckoner_core::base::time::Timestamp;
 
 const SECURITY: &str = "Kafka security";
 const RECOVERY: &str = "Recovery";

@@ -99,6 +99,6 @@ mod tests {
     fn long_topics_give_distinct_ids_within_the_limit() {
         let last = Record { partition: i32::MAX, offset: i64::MAX, ..record() };
         let [one, other] = ["a", "b"].map(|end| last.derived_id(&format!("{}{end}", "t".repeat(248))));
-        assert!(one != other && one.len() <= reckoner_shard::base::id::NAME_BYTES_MAX, "{one}");
+        assert!(one != other && one.len() <= reckoner_core::base::id::NAME_BYTES_MAX, "{one}");
     }
 }

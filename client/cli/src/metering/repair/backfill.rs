@@ -5,17 +5,17 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use reckoner_core::base::money::{Excess, Quantity};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::catalogue::{Catalogue, Meter};
+use reckoner_core::pricing::document::Aggregation;
+use reckoner_core::pricing::selector::Pattern;
 use reckoner_intake::cloud_events::Data;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ArchivedRecord, Attribute, Hierarchy, UsageRow};
 use reckoner_sdk::record_text::Value;
 use reckoner_sdk::wire::usage::record_with_text;
-use reckoner_shard::base::money::{Excess, Quantity};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::pricing::catalogue::{Catalogue, Meter};
-use reckoner_shard::pricing::document::Aggregation;
-use reckoner_shard::pricing::selector::Pattern;
 use serde_json::value::RawValue;
 
 use super::history::{History, describe, parsed};

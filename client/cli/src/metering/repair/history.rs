@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use reckoner_core::base::money::Quantity;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ArchivedRecord, Hierarchy};
-use reckoner_shard::base::money::Quantity;
 
 use super::selection::{keep, scan_meter};
 use super::sending::Repair;

@@ -3,12 +3,13 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::money::Quantity;
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_files::source::completion;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ArchivedRecord, DocumentsRequest, Hierarchy, UsageRow};
-use reckoner_shard::base::calendar::Calendar;
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 
 use super::history::{History, parsed};
 use super::selection::{catalogue, scan_meter};
@@ -51,7 +52,7 @@ impl Peaks {
             without_accounts: true,
             ..Default::default()
         };
-        if let Some(hierarchy) = client.customer_versions(request).await?.0.hierarchy {
+        if let Some(hierarchy) = completion::customer_versions(client, request).await?.0.hierarchy {
             let cycles = &hierarchy.cycles;
             peaks.calendar =
                 Calendar::new(cycles.day, cycles.zone.as_deref(), &cycles.offsets).map_err(Error::invalid)?;

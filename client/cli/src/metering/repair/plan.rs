@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::base::money::Quantity;
+use reckoner_core::base::time::CycleId;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ArchivedRecord, Hierarchy, UsageRow};
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::base::time::CycleId;
 use serde::Serialize;
 use serde_json::json;
 

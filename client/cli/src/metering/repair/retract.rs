@@ -4,12 +4,12 @@ use std::collections::{BTreeSet, HashMap};
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use reckoner_core::base::money::Quantity;
+use reckoner_core::pricing::catalogue::{Catalogue, Meter};
+use reckoner_core::usage::segment::PROPERTIES_BYTES_MAX;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ArchivedRecord, Hierarchy, UsageRow};
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::pricing::catalogue::{Catalogue, Meter};
-use reckoner_shard::usage::segment::PROPERTIES_BYTES_MAX;
 
 use super::history::{History, describe, name_of, parsed};
 use super::peaks::{Peaks, is_peak};

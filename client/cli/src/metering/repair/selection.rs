@@ -6,14 +6,14 @@ use std::sync::Arc;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::customers::{CycleState, customers};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ArchivedRecord, GetUsageRequest, Hierarchy, ListRecordsReply, ListRecordsRequest};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::pricing::catalogue::Catalogue;
 use serde_json::json;
 
 /// The rows of one customer that a repair holds in memory, at about 2 KB each.

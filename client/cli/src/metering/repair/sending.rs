@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::placement::slot_of;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ArchivedRecord, PushRowsRequest, Refusal, UsageRow, VerdictKind};
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::placement::slot_of;
 
 /// The records of one call. With the largest properties they still fit into one batch.
 pub(super) const RECORDS_PER_CALL: usize = 500;

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
+use reckoner_core::base::time::Timestamp;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{Hierarchy, UsageRow};
-use reckoner_shard::base::time::Timestamp;
 use serde_json::{Map, Value};
 use tempfile::NamedTempFile;
 

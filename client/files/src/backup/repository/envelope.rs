@@ -9,9 +9,9 @@
 
 use std::path::Path;
 
+use reckoner_core::base::hash::hex;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::trust::secret::Secret;
-use reckoner_shard::base::hash::hex;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
 const PLAIN: &[u8] = b"RKB1\x00";

@@ -30,7 +30,6 @@ const CREDENTIAL_VARIABLES: [&str; 4] = [
 const S3_FORM: &str = "write it like s3://bucket/prefix?region=eu-west-1";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Location {
     Folder(PathBuf),
     Bucket(Bucket),

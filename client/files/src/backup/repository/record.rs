@@ -6,7 +6,7 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
-use reckoner_shard::machine::invoicing::contents::ContentId;
+use reckoner_core::content::ContentId;
 use serde::{Deserialize, Serialize};
 
 const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
@@ -16,7 +16,6 @@ const SERIES_DIGITS: usize = 8;
 
 /// Identifies a backup. Its text form, such as `3f9a01c2-17`, is the id that people use.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct BackupName {
     pub series: String,
     /// Counts from 1. Two backups can share a number if the leader changed while one of them ran.
@@ -55,7 +54,6 @@ impl fmt::Display for BackupName {
 
 /// Describes a complete backup. It is never encrypted, so that listing and retention work without old keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct BackupRecord {
     /// The version of the program that wrote it.
     pub version: String,

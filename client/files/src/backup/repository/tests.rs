@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use jiff::{SignedDuration, Timestamp};
-use reckoner_shard::base::id::Slot;
-use reckoner_shard::machine::invoicing::contents::ContentId;
+use reckoner_core::base::id::Slot;
+use reckoner_core::content::ContentId;
 
 use super::record::key_of;
 use super::upload::Upload;

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use jiff::{SignedDuration, Timestamp};
 use prost::Message as _;
+use reckoner_core::content::ContentId;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::error::Error;
-use reckoner_shard::machine::invoicing::contents::ContentId;
 
 use super::envelope::BackupKeys;
 use super::objects::{READS_MAX, Repository};

@@ -6,7 +6,7 @@ use jiff::tz::Offset;
 use parquet::basic::{ConvertedType, LogicalType, Repetition, TimeUnit, Type as PhysicalType};
 use parquet::record::{Field, Row};
 use parquet::schema::types::{Type, TypePtr};
-use reckoner_shard::base::time::DAY;
+use reckoner_core::base::time::DAY;
 
 use super::writer_schema::{WriterSchema, WriterType};
 use crate::table::cells::Tag;

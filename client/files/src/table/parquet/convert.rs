@@ -27,7 +27,6 @@ const KEY_BYTES_MAX: usize = 256;
 
 /// The rows of a folder's table that come from one file.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct FolderFile {
     /// The path below the folder.
     pub name: String,

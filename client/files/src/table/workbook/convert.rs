@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{BufReader, Read as _};
 
 use calamine::{DataRef, ExcelDateTime, Reader as _, SheetType, SheetVisible, Xlsx};
-use reckoner_shard::base::money::without_exponent;
+use reckoner_core::base::money::without_exponent;
 use zip::ZipArchive;
 
 use super::layout::{RangeSweep, SheetLayout};

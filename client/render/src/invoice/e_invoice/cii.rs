@@ -1,8 +1,8 @@
 //! Writes an e-invoice as a UN/CEFACT Cross Industry Invoice, for Factur-X or XRechnung. The schema fixes the order
 //! of the elements.
 
-use reckoner_shard::base::party::EInvoiceProfile;
-use reckoner_shard::base::time::{Period, Timestamp};
+use reckoner_core::base::time::{Period, Timestamp};
+use reckoner_core::parties::party::EInvoiceProfile;
 
 use super::model::{EInvoice, VatCategory, unit_of};
 use super::party::Party;

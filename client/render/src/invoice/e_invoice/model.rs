@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
+use reckoner_core::base::wide::{Rounding, multiply_divide, power_of_ten};
+use reckoner_core::parties::e_invoice::{self, DECIMALS_MAX, FieldGap};
+use reckoner_core::parties::e_invoice_profile::{ProfileRules, payment_account};
+use reckoner_core::parties::party::{BillToDocument, EInvoiceProfile};
+use reckoner_ledger::cash::settlement::{DebitNotice, SettlementMethod};
+use reckoner_rating::body::bill::Line;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::e_invoice::{self, DECIMALS_MAX, FieldGap};
-use reckoner_shard::base::e_invoice_profile::{ProfileRules, payment_account};
-use reckoner_shard::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
-use reckoner_shard::base::party::{BillToDocument, EInvoiceProfile};
-use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
-use reckoner_shard::billing::body::bill::Line;
-use reckoner_shard::books::cash::settlement::{DebitNotice, SettlementMethod};
-use reckoner_shard::contract::document_tax::TaxTreatment;
+use reckoner_terms::document::tax::TaxTreatment;
 
 use super::party::Party;
 use crate::invoice::issued::Invoice;

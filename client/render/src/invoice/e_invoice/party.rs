@@ -1,9 +1,9 @@
 //! The seller and the buyer of an e-invoice.
 
-use reckoner_shard::base::e_invoice_profile::ProfileRules;
-use reckoner_shard::base::electronic_address::ElectronicAddress;
-use reckoner_shard::base::party::BillToDocument;
-use reckoner_shard::base::vat_id::vat_id;
+use reckoner_core::parties::e_invoice_profile::ProfileRules;
+use reckoner_core::parties::electronic_address::ElectronicAddress;
+use reckoner_core::parties::party::BillToDocument;
+use reckoner_core::parties::vat_id::vat_id;
 
 use crate::invoice::issued::Invoice;
 

@@ -1,7 +1,7 @@
 //! Writes an e-invoice as a UBL 2.1 `Invoice` or `CreditNote`. The schemas fix the order of the elements.
 
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::Period;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::Period;
 
 use super::model::{EInvoice, VatCategory, unit_of};
 use super::party::Party;

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::id::SkuId;
+use reckoner_core::base::money::{Money, Quantity, Rate};
+use reckoner_core::base::time::Period;
+use reckoner_core::pricing::order::Stage;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_rating::adjustments::return_stage::GOES_BACK;
+use reckoner_rating::body::bill::{BillBody, Line, LineKind, Source};
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::id::SkuId;
-use reckoner_shard::base::money::{Money, Quantity, Rate};
-use reckoner_shard::base::time::Period;
-use reckoner_shard::billing::adjustments::return_stage::GOES_BACK;
-use reckoner_shard::billing::body::bill::{BillBody, Line, LineKind, Source};
-use reckoner_shard::contract::scope::Subject;
-use reckoner_shard::contract::terms::{Clause, Contract, Mechanism};
-use reckoner_shard::pricing::order::Stage;
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_terms::clauses::scope::Subject;
+use reckoner_terms::contract::{Clause, Contract, Mechanism};
 
 use crate::invoice::issued::Invoice;
 use crate::invoice::labels::sum_name;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use reckoner_shard::base::money::Quantity;
+use reckoner_core::base::money::Quantity;
 
 use super::charges::Charge;
 use crate::invoice::issued::Invoice;

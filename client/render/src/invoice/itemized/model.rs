@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
+use reckoner_core::base::time::Period;
+use reckoner_core::base::wide::{Rounding, multiply_divide, power_of_ten};
+use reckoner_core::parties::e_invoice::is_currency_of;
+use reckoner_rating::usage::attribute::in_steps;
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::e_invoice::is_currency_of;
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
-use reckoner_shard::base::time::Period;
-use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
-use reckoner_shard::billing::rating::attribute::in_steps;
-use reckoner_shard::contract::currency::Exchange;
+use reckoner_terms::clauses::currency::Exchange;
 
 use super::charges::{self, Charge, TaxKey, span};
 use super::compact::merge_by_price;
@@ -21,7 +21,6 @@ use crate::invoice::summary::{Sum, SumKind, summary, voided_bill};
 ///
 /// `net + tax - settled + rounding = payable`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ItemizedInvoice {
     pub lines: Vec<InvoiceLine>,
     pub taxes: Vec<TaxSubtotal>,
@@ -39,7 +38,6 @@ pub struct ItemizedInvoice {
 
 /// A charge, discount or credit, without tax.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct InvoiceLine {
     pub name: String,
     pub details: String,
@@ -54,7 +52,6 @@ pub struct InvoiceLine {
 
 /// The tax at one rate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct TaxSubtotal {
     pub name: String,
     pub rate: Rate,

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use reckoner_core::base::money::{Money, Rate, SCALE};
+use reckoner_core::base::wide::{Rounding, multiply_divide, power_of_ten};
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::money::{Money, Rate, SCALE};
-use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
 
 use super::charges::{Charge, Service, TaxKey, by_service, span};
 use crate::invoice::issued::Invoice;

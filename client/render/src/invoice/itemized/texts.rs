@@ -1,7 +1,7 @@
 //! The texts of an itemized invoice, which the PDF and the compact HTML page share.
 
-use reckoner_shard::base::money::{Money, Quantity, Rate, SCALE};
-use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
+use reckoner_core::base::money::{Money, Quantity, Rate, SCALE};
+use reckoner_core::base::wide::{Rounding, multiply_divide, power_of_ten};
 
 use super::model::{InvoiceLine, ItemizedInvoice, TaxSubtotal};
 use crate::invoice::issued::{Invoice, days};

@@ -1,7 +1,7 @@
 //! Arranges a statement of account on pages: the parties, and for each currency a table with its closing balance.
 
+use reckoner_core::parties::party::{BillToDocument, IssuerDocument};
 use reckoner_sdk::proto::{AccountStatement, StatementLine};
-use reckoner_shard::base::party::{BillToDocument, IssuerDocument};
 
 use super::canvas::{Canvas, Cell, Column, LEFT, PADDING, RIGHT, Style, height};
 use super::layout::{BODY, GAP, LABEL, LIGHT_RULE, PARTY_WIDTH, QUIET, STRONG, TITLE, TITLE_WIDTH, TOTAL};

@@ -1,9 +1,9 @@
 //! The taxes of refunds under machine version 1, which recorded only their gross amounts. Do not change this: documents
 //! issued under that version must print and export as they always did.
 
+use reckoner_core::base::money::{Money, SCALE};
+use reckoner_core::base::wide::{Rounding, multiply_divide, power_of_ten};
 use reckoner_sdk::error::Error;
-use reckoner_shard::base::money::{Money, SCALE};
-use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
 
 use super::{Sum, SumKind, add, summary};
 use crate::invoice::issued::Invoice;

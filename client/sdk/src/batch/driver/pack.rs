@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
-use reckoner_shard::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::usage::segment::BATCH_RECORDS_MAX;
+use reckoner_core::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
 
 use super::{BATCH_BYTES_FULL, Driver, previous};
 use crate::batch::lane::RunInFlight;

@@ -6,12 +6,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use reckoner_shard::base::id::{AccountId, Slot};
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::base::wide::power_of_ten;
-use reckoner_shard::machine::command::Verdict;
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::base::wide::power_of_ten;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_core::usage::verdict::Verdict;
 use tokio::time::Instant;
 
 use super::Driver;

@@ -1,9 +1,9 @@
 //! What a shard says of a batch: records have their verdict, are sent again, or stop the batcher.
 
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::machine::command::{BatchVerdict, Outcome, SegmentVerdict, Verdict};
-use reckoner_shard::machine::encoding::codec;
+use reckoner_core::base::id::ShardId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::usage::verdict::{BatchVerdict, SegmentVerdict, Verdict};
+use reckoner_core::usage::verdict_codec::decode_batch;
 use tokio::time::Instant;
 
 use super::Driver;
@@ -17,8 +17,8 @@ impl Driver {
     pub(super) fn on_reply(&mut self, shard: ShardId, batch: InFlight, reply: proto::PushReply) {
         match reply.result {
             // The shard applied the batch, so its lane resets the backoff.
-            Some(PushResult::Outcome(bytes)) => match codec::decode_outcome(&bytes) {
-                Ok(Outcome::Usage(verdict)) => {
+            Some(PushResult::Outcome(bytes)) => match decode_batch(&bytes) {
+                Ok(verdict) => {
                     self.sink.batch(batch.at.elapsed());
                     if let Some(lane) = self.lanes.get_mut(&shard) {
                         lane.waits = None;
@@ -30,8 +30,7 @@ impl Driver {
                     }
                     self.on_verdict(batch, &verdict);
                 }
-                Ok(Outcome::Commands(_)) => self.not_understood(batch, "a command result instead of ingest results"),
-                Err(error) => self.not_understood(batch, &error.to_string()),
+                Err(error) => self.not_understood(batch, &error),
             },
 
             // The batch has no verdicts. Unless it was refused, it returns to the queue.

@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_cluster::peers::feed::{self, EventFilter};
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::CycleId;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::notify::event::{Event, EventKind};
 use reckoner_render::books::entry::Entry;
 use reckoner_render::books::part::EntryRange;
 use reckoner_render::books::period::Locks;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::notify::event::{Event, EventKind};
+use reckoner_runtime::error::ApiError;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::SlotData;
 
 use crate::api::invoicing::issued;
-use crate::base::error::ApiError;
-use crate::peers::feed::{self, EventFilter};
-use crate::routing::context::Context;
 
 /// The entries in their order, without invoice numbers. An empty `customer` stands for all.
 pub async fn read(

@@ -3,22 +3,22 @@
 use std::sync::Arc;
 
 use futures::TryStreamExt as _;
+use reckoner_cluster::background::receivables::provider_book::change_tables;
+use reckoner_cluster::metadata::commerce::CommerceChange;
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::{books, shard_client};
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::placement::SLOTS;
+use reckoner_ledger::action::SlotAction;
 use reckoner_render::books::reports::Books;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{BooksPartReply, BooksPartRequest, BooksSum, LockMonthRequest, PeriodLock, PeriodLocks};
-use reckoner_shard::base::id::Slot;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::placement::SLOTS;
 
 use crate::api::receivables::books_wire::needed;
 use crate::api::reports::slots::SlotScan;
-use crate::base::error::ApiError;
-use crate::drive::receivables::provider_book::change_tables;
-use crate::peers::calls;
-use crate::routing::context::Context;
-use crate::routing::{books, shard_client};
-use crate::tables::commerce::CommerceChange;
 
 /// The part that reports the time of a shard's latest entry.
 pub const SHARD_TIME: &str = "shard_time";

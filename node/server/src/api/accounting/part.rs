@@ -3,21 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::money::Money;
 use reckoner_render::books::entry::{BillDetail, Entry};
 use reckoner_render::books::part::PartBuilder;
 use reckoner_render::export::face_value::RemainderReader;
 use reckoner_render::invoice::fetch::InvoiceReader;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{BooksPartReply, BooksPartRequest};
-use reckoner_shard::base::money::Money;
 use reckoner_shard::machine::state::SlotData;
 use tokio::time::Instant;
 
 use super::entries::{self, add_invoice_numbers, bill_of};
 use super::slot_bills::BillReader;
 use crate::api::reports::slots::{LEDGER_PART_CUSTOMERS, SlotScan};
-use crate::base::error::ApiError;
-use crate::routing::context::Context;
 
 /// A part ends with the slots that take it past one of these.
 const PART_TIME: Duration = Duration::from_secs(2);

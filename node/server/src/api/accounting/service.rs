@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use futures::stream;
+use reckoner_cluster::routing::context::Context;
 use reckoner_render::books::reports::Books;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::rpc::accounting::Accounting;
 use reckoner_sdk::proto::*;
@@ -12,8 +14,6 @@ use tonic::{Request, Response, Status};
 
 use super::{locks, part, statement, tasks};
 use crate::api::invoicing::papers::{self, CSV, TEXT};
-use crate::base::error::ApiError;
-use crate::routing::context::Context;
 
 pub struct AccountingService(pub Arc<Context>);
 

@@ -3,20 +3,19 @@
 use std::collections::{BTreeMap, btree_map};
 use std::sync::Arc;
 
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_ledger::fee_shares::{fee_shares, has_dated_discount};
+use reckoner_rating::body::bill::bill_number;
 use reckoner_render::books::entry::{BillDetail, Entry};
 use reckoner_render::books::part::PartBuilder;
 use reckoner_render::invoice::issued::{AmendedBills, Invoice, Seller};
 use reckoner_sdk::error::Error;
 use reckoner_sdk::wire::profiles::bill_profile_in;
-use reckoner_shard::base::hash::Hash;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::bill_number;
-use reckoner_shard::books::fee_shares::{fee_shares, has_dated_discount};
-use reckoner_shard::machine::pages::issued_month::ReaderMemory;
-use reckoner_shard::machine::pages::issued_month::{IssuedMonth, ListedBill, MonthPages};
+use reckoner_shard::machine::pages::issued_month::{IssuedMonth, ListedBill, MonthPages, ReaderMemory};
 use reckoner_shard::machine::record::customer::Customer;
 use reckoner_shard::machine::state::SlotData;
-use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::entries::bill_of;
 use crate::api::invoicing::issued;

@@ -2,24 +2,24 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::parties::party::BillToDocument;
+use reckoner_core::placement::slot_of;
 use reckoner_render::books::part::EntryRange;
 use reckoner_render::books::period::{DayRange, Locks};
 use reckoner_render::books::statement::statement_lines;
 use reckoner_render::invoice::account_statement;
 use reckoner_render::invoice::fetch::InvoiceReader;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{AccountStatement, AccountStatementRequest};
-use reckoner_shard::base::party::BillToDocument;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::placement::slot_of;
+use reckoner_terms::document::ContractDocument;
 
 use super::entries::{self, add_invoice_numbers};
 use super::locks;
 use crate::api::receivables::books_wire::payer_in;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::routing::context::Context;
 
 pub async fn compute(context: &Arc<Context>, request: &AccountStatementRequest) -> Result<AccountStatement, ApiError> {
     let payer = if request.payer.is_empty() { &request.customer } else { &request.payer };

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::AccountId;
 use reckoner_render::books::period::DayRange;
 use reckoner_render::books::reports::TASK_CUSTOMERS;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{BooksPartReply, BooksPartRequest, OpenTask};
-use reckoner_shard::base::id::AccountId;
 
 use crate::api::reports::slots::{LEDGER_PART_CUSTOMERS, SlotScan};
-use crate::base::error::ApiError;
-use crate::routing::context::Context;
 
 pub async fn compute(context: &Arc<Context>, request: BooksPartRequest) -> Result<BooksPartReply, ApiError> {
     let period: DayRange = request.period.parse().map_err(ApiError::of_client)?;

@@ -2,6 +2,14 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::background::receivables::provider_book::change_tables;
+use reckoner_cluster::metadata::access_rows::{AddToken, Change, TokenIds, TokenRow};
+use reckoner_cluster::metadata::commerce::CommerceChange;
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{DAY, HOUR, Timestamp};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::access::Access;
 use reckoner_sdk::proto::{
     AuditReply, CreateLinkRequest, CreateTokenRequest, CustomerAuditReply, Grant, Link, ListAccountsRequest,
@@ -10,19 +18,11 @@ use reckoner_sdk::proto::{
 };
 use reckoner_sdk::trust::secret::Secret;
 use reckoner_sdk::trust::token::TokenText;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{DAY, HOUR, Timestamp};
 use tonic::{Request, Response, Status};
 
+use crate::access::caller::{self, Caller};
+use crate::access::{audit, grant};
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::drive::receivables::provider_book::change_tables;
-use crate::gate::caller::{self, Caller};
-use crate::gate::{audit, grant};
-use crate::peers::calls;
-use crate::routing::context::Context;
-use crate::tables::access_rows::{AddToken, Change, TokenIds, TokenRow};
-use crate::tables::commerce::CommerceChange;
 
 /// How long a person's token lasts. A producer's has no end by default: one that stops is lost money.
 const LIFETIME_NS: i64 = 90 * DAY;

@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
+use reckoner_cluster::background::archive::outboxes;
+use reckoner_cluster::background::archive::setting::{self, SettingChange};
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::routing::context::Context;
+use reckoner_runtime::internal::OutboxRequest;
 use reckoner_sdk::proto::rpc::usage_archive::UsageArchive;
 use reckoner_sdk::proto::{ArchiveStatus, SetArchiveRequest, ShowArchiveRequest, StopArchiveRequest};
 use tonic::{Request, Response, Status};
 
 use super::backup_control::check_leader;
 use super::warnings;
-use crate::base::internal::OutboxRequest;
-use crate::drive::archive::outboxes;
-use crate::drive::archive::setting::{self, SettingChange};
-use crate::peers::calls;
-use crate::routing::context::Context;
 
 pub(crate) struct UsageArchiveService(pub Arc<Context>);
 

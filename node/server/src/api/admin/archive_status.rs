@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use reckoner_cluster::background::archive::{location, outboxes};
+use reckoner_cluster::metadata::layout;
+use reckoner_cluster::routing::context::Context;
+use reckoner_runtime::internal::{Backlog, BacklogKind, OutboxReply};
 use tokio::time::timeout;
-
-use crate::base::internal::{Backlog, BacklogKind, OutboxReply};
-use crate::drive::archive::{location, outboxes};
-use crate::routing::context::Context;
-use crate::tables::layout;
 
 /// How long a status waits for a fresh check of the location. Otherwise it reports the latest periodic one.
 const PROBE_PATIENCE: Duration = Duration::from_millis(500);

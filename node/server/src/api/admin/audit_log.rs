@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::peers::{calls, contents};
+use reckoner_cluster::routing::context::Context;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{AuditReply, ReadAuditRequest};
 
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::peers::{calls, contents};
-use crate::routing::context::Context;
 
 /// The lines of a reply are consecutive. A reply ends before a page that every node has lost, and the next one starts
 /// after that page.

@@ -5,21 +5,21 @@
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::books::cash::payment::{Payment, PaymentState, Route};
-use reckoner_shard::books::notify::feed::{Feed, FeedEntry};
-use reckoner_shard::books::notify::mail::MAIL_LANE;
-use reckoner_shard::books::payer::Queue;
-use reckoner_shard::books::storage::slot_books::SlotBooks;
+use reckoner_cluster::metadata::commerce::{CommerceState, EndpointStatus};
+use reckoner_cluster::metadata::numbering::{PAUSED, UNRESERVED};
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::time::Timestamp;
+use reckoner_ledger::cash::payment::{Payment, PaymentState, Route};
+use reckoner_ledger::notify::feed::{Feed, FeedEntry};
+use reckoner_ledger::notify::mail::MAIL_LANE;
+use reckoner_ledger::payer::Queue;
+use reckoner_ledger::storage::slot_books::SlotBooks;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::internal::{Backlog, BacklogKind};
+use reckoner_runtime::workers;
 
 use super::archive_status;
-use crate::base::error::ApiError;
-use crate::base::internal::{Backlog, BacklogKind};
-use crate::base::workers;
-use crate::gate::caller;
-use crate::routing::context::Context;
-use crate::tables::commerce::{CommerceState, EndpointStatus};
-use crate::tables::numbering::{PAUSED, UNRESERVED};
+use crate::access::caller;
 
 /// The payers that are read from each queue of a slot, longest waiting first.
 const PAYERS_MAX: usize = 16;
@@ -195,10 +195,10 @@ fn time_after(feed: &Feed, tail: &[FeedEntry], number: u64) -> Option<Timestamp>
 
 #[cfg(test)]
 mod tests {
-    use reckoner_shard::base::time::{DAY, HOUR, MINUTE};
-    use reckoner_shard::books::cash::payment::Direction;
-    use reckoner_shard::books::day::Day;
-    use reckoner_shard::books::notify::feed::LaneProgress;
+    use reckoner_core::base::time::{DAY, HOUR, MINUTE};
+    use reckoner_ledger::cash::payment::Direction;
+    use reckoner_ledger::day::Day;
+    use reckoner_ledger::notify::feed::LaneProgress;
 
     use super::*;
 

@@ -8,29 +8,29 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use prost::Message as _;
+use reckoner_cluster::metadata::access_rows::Change;
+use reckoner_cluster::metadata::state::MetaState;
+use reckoner_cluster::peers::{calls, contents};
+use reckoner_cluster::replica::shard::Shard;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::shard_client;
+use reckoner_core::base::id::ShardId;
+use reckoner_core::content::ContentId;
 use reckoner_files::backup::layout::FORMAT;
 use reckoner_raft::image::Image;
 use reckoner_raft::store::snapshot::PageSource;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::workers;
 use reckoner_sdk::proto::{
     BackupCatalogue, BackupReply, ContentsPart, ContentsRequest, ImageHead, ImagePart, ImageRequest, SlotRange,
 };
 use reckoner_sdk::task;
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::machine::invoicing::contents::ContentId;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+use crate::access::{audit, caller};
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::gate::{audit, caller};
-use crate::peers::{calls, contents};
-use crate::replica::shard::Shard;
-use crate::routing::context::Context;
-use crate::routing::shard_client;
-use crate::tables::access_rows::Change;
-use crate::tables::state::MetaState;
 
 /// Bytes of one part, about.
 const PART_BYTES: usize = 1 << 20;

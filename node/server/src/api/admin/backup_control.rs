@@ -3,18 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_raft::error::Error;
+use reckoner_runtime::clock::{Clock as _, SystemClock};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::backups::Backups;
 use reckoner_sdk::proto::{BackupReply, BackupSchedule, PauseJobsRequest, ShowBackupsRequest, StartBackupRequest};
-use reckoner_shard::base::refusal::{Reason, Refusal};
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
 use super::backup;
-use crate::base::clock::{Clock as _, SystemClock};
-use crate::base::error::ApiError;
-use crate::peers::calls;
-use crate::routing::context::Context;
 
 /// How long one call waits for the running jobs and slot moves.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);

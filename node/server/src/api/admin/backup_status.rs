@@ -1,13 +1,13 @@
 //! Reports in `cluster status` whether backups are overdue, and what a restored cluster waits for.
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::time::{MINUTE, Timestamp};
+use reckoner_runtime::config::Config;
 use reckoner_sdk::proto::{RestoreStatus, ShowBackupsRequest, StatusWarning};
-use reckoner_shard::base::time::{MINUTE, Timestamp};
 
 use super::warnings::{REPORT_TIMEOUT, to_second, warning};
+use crate::access::caller;
 use crate::api::invoicing::numbers;
-use crate::base::config::Config;
-use crate::gate::caller;
-use crate::routing::context::Context;
 
 /// The age at which the last backup is overdue: two intervals, and some time for the backup itself. `None` without a
 /// schedule.

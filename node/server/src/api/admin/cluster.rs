@@ -6,6 +6,16 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use prost::Message as _;
+use reckoner_cluster::metadata::command::{NodeRow, NodeState, RangeRow, ReplicasRow};
+use reckoner_cluster::metadata::plan;
+use reckoner_cluster::peers::calls::{self, channel};
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::shard_client;
+use reckoner_core::base::id::ShardId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::internal::rpc::internal;
+use reckoner_runtime::internal::{DescribeRequest, HealthRequest};
 use reckoner_sdk::proto::rpc::cluster::Cluster;
 use reckoner_sdk::proto::rpc::founding::Founding;
 use reckoner_sdk::proto::{
@@ -14,27 +24,13 @@ use reckoner_sdk::proto::{
     InitRequest, LayoutReply, NodeRoute, NodeStatus, PlanReply, ReplicaStatus, RoutesReply, RoutesRequest,
     SetLayoutRequest, SetNodeRequest, ShardRoute, ShardStatus, SlotRange, StatusReply, StatusRequest,
 };
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::base::refusal::{Reason, Refusal};
 use tokio::time::timeout;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
-use super::backup;
-use super::backup_status;
 use super::health::{self, ClusterFacts, Finding, ObservedNode, Votes};
-use super::nodes;
-use super::shards;
-use super::warnings;
-use crate::base::error::ApiError;
-use crate::base::internal::rpc::internal;
-use crate::base::internal::{DescribeRequest, HealthRequest};
-use crate::gate::caller;
-use crate::peers::calls::{self, channel};
-use crate::routing::context::Context;
-use crate::routing::shard_client;
-use crate::tables::command::{NodeRow, NodeState, RangeRow, ReplicasRow};
-use crate::tables::plan;
+use super::{backup, backup_status, nodes, shards, warnings};
+use crate::access::caller;
 
 /// How long another node may take to say how a shard is.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -305,7 +301,7 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
 /// What is wrong with a node by its own word; `None` where it does not answer.
 pub async fn health(context: &Context, node: &NodeRow) -> Option<Vec<Finding>> {
     if node.id == context.node {
-        return Some(context.findings());
+        return Some(health::findings(context));
     }
     let client = channel(context, &node.address).ok()?;
     let reply = timeout(HEALTH_TIMEOUT, client.unary(internal::HEALTH, HealthRequest {})).await.ok()?.ok()?;

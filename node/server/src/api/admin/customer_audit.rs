@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::peers::contents;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::content::ContentId;
+use reckoner_core::placement::slot_of;
+use reckoner_ledger::notify::audit::AuditChain;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{CustomerAuditReply, ReadCustomerAuditRequest};
-use reckoner_shard::base::id::Slot;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::books::notify::audit::AuditChain;
-use reckoner_shard::machine::invoicing::contents::ContentId;
-use reckoner_shard::placement::slot_of;
 use serde_json::Value;
 
 use crate::api::receivables::books_wire::{slots_from, token_after};
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::peers::contents;
-use crate::routing::context::Context;
 
 /// A reply ends once this many bytes of records were read.
 const READ_BYTES_MAX: usize = 1 << 20;

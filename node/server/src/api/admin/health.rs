@@ -8,14 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+use reckoner_cluster::metadata::command::ReplicasRow;
+use reckoner_cluster::peers::clock_sync;
+use reckoner_cluster::routing::context::{AWAITS_UPGRADE, Context};
+use reckoner_core::base::id::ShardId;
 use reckoner_raft::group::{Group, Role, Status};
 use reckoner_raft::types::NodeId;
-use reckoner_shard::base::id::ShardId;
-
-use crate::base::internal;
-use crate::peers::clock_sync;
-use crate::routing::context::{AWAITS_UPGRADE, Context};
-use crate::tables::command::ReplicasRow;
+use reckoner_runtime::internal;
 
 /// A member that lacks more entries than this is not called a full replica: what it lacks is more than on its way.
 const ENTRIES_BEHIND_MAX: u64 = 1_000;
@@ -491,107 +490,105 @@ pub fn of_cluster(facts: &ClusterFacts) -> Health {
     Health { grade, findings }
 }
 
-impl Context {
-    /// What is wrong with this node, the worst first.
-    pub fn findings(&self) -> Vec<Finding> {
-        of_node(&self.facts())
-    }
+/// What is wrong with this node, the worst first.
+pub fn findings(context: &Context) -> Vec<Finding> {
+    of_node(&facts(context))
+}
 
-    fn facts(&self) -> NodeFacts {
-        let state = self.meta.state();
-        let own = state.replicas().iter().filter(|row| row.nodes.contains(&self.node));
-        let meta_members: Vec<u64> = self.meta.group().status().voters.iter().map(|node| node.0).collect();
-        let meta = Replica {
-            state: match self.state_of(self.meta.group()) {
-                ReplicaState::Serves if self.awaits_upgrade() => ReplicaState::AwaitsUpgrade,
-                state => state,
-            },
-            lacking: self.lacking_in(self.meta.group(), &meta_members),
-            ..Replica::default()
-        };
-        NodeFacts {
-            node: self.node,
-            is_founded: state.is_founded(),
-            is_alone: state.nodes().count() == 1,
-            is_stopping: self.stopping.is_cancelled(),
-            replicas: std::iter::once(meta).chain(own.map(|row| self.replica(row))).collect(),
-            stores: self.stores.errors(),
-            is_short_of_memory: self.admission.memory_is_short(),
-            is_short_of_disk: self.disks.is_short(),
-            is_upgrade_unfinished: (self.shards.all().iter())
-                .any(|shard| shard.is_served() && shard.machine_version() < self.machine),
-            clocks: clock_sync::errors(self, &self.voters()),
-            holds: super::holds::blocking(self),
-            log_waits: self.host.log_waits(),
-            lost_documents: self.lost_documents.lock().clone(),
-            unreadable_bills: self.unreadable_bills.lock().clone(),
-            outdated_nodes: state
-                .nodes()
-                .map(|row| row.id)
-                .filter(|id| self.outdated_nodes.lock().contains(id))
-                .collect(),
-        }
-    }
-
-    fn replica(&self, row: &ReplicasRow) -> Replica {
-        let id = ShardId(row.shard);
-        let difference = self.checks.last(id).and_then(|check| check.difference(id));
-        let rebuilt = self.rebuild_queue.running().into_iter().find(|(shard, _)| *shard == id);
-        let Some(shard) = self.shards.get(id) else {
-            let state = match (rebuilt, self.shards.why_not(id)) {
-                (Some((_, why)), _) => ReplicaState::IsRebuilt(why),
-                (None, Some(why)) => ReplicaState::Fails(why),
-                (None, None) => ReplicaState::Opens,
-            };
-            return Replica { shard: row.shard, state, difference, ..Replica::default() };
-        };
-        let state = match self.state_of(shard.group()) {
-            ReplicaState::Serves if shard.folds().hold_up_for().is_some_and(|waited| waited > HOLD_UP_MAX) => {
-                let why = self.disks.hinders_bills(self.node, &BTreeSet::from([self.node]));
-                ReplicaState::LacksBills(why.unwrap_or_else(|| "they are being computed".to_owned()))
-            }
-            ReplicaState::Serves if !shard.has_begun() => ReplicaState::HasNoSlots,
-            ReplicaState::Serves if !shard.is_served() => ReplicaState::AwaitsUpgrade,
+fn facts(context: &Context) -> NodeFacts {
+    let state = context.meta.state();
+    let own = state.replicas().iter().filter(|row| row.nodes.contains(&context.node));
+    let meta_members: Vec<u64> = context.meta.group().status().voters.iter().map(|node| node.0).collect();
+    let meta = Replica {
+        state: match state_of(context.meta.group()) {
+            ReplicaState::Serves if context.awaits_upgrade() => ReplicaState::AwaitsUpgrade,
             state => state,
+        },
+        lacking: lacking_in(context, context.meta.group(), &meta_members),
+        ..Replica::default()
+    };
+    NodeFacts {
+        node: context.node,
+        is_founded: state.is_founded(),
+        is_alone: state.nodes().count() == 1,
+        is_stopping: context.stopping.is_cancelled(),
+        replicas: std::iter::once(meta).chain(own.map(|row| replica(context, row))).collect(),
+        stores: context.stores.errors(),
+        is_short_of_memory: context.admission.memory_is_short(),
+        is_short_of_disk: context.disks.is_short(),
+        is_upgrade_unfinished: (context.shards.all().iter())
+            .any(|shard| shard.is_served() && shard.machine_version() < context.machine),
+        clocks: clock_sync::errors(context, &context.voters()),
+        holds: super::holds::blocking(context),
+        log_waits: context.host.log_waits(),
+        lost_documents: context.lost_documents.lock().clone(),
+        unreadable_bills: context.unreadable_bills.lock().clone(),
+        outdated_nodes: state
+            .nodes()
+            .map(|row| row.id)
+            .filter(|id| context.outdated_nodes.lock().contains(id))
+            .collect(),
+    }
+}
+
+fn replica(context: &Context, row: &ReplicasRow) -> Replica {
+    let id = ShardId(row.shard);
+    let difference = context.checks.last(id).and_then(|check| check.difference(id));
+    let rebuilt = context.rebuild_queue.running().into_iter().find(|(shard, _)| *shard == id);
+    let Some(shard) = context.shards.get(id) else {
+        let state = match (rebuilt, context.shards.why_not(id)) {
+            (Some((_, why)), _) => ReplicaState::IsRebuilt(why),
+            (None, Some(why)) => ReplicaState::Fails(why),
+            (None, None) => ReplicaState::Opens,
         };
-        Replica {
-            shard: row.shard,
-            state,
-            lacking: self.lacking_in(shard.group(), &row.nodes),
-            halted: shard.halted().into_iter().map(|(root, index)| (root.to_string(), index)).collect(),
-            unbillable: {
-                let all = shard.unbillable().into_iter();
-                all.map(|((root, cycle), why)| (root.to_string(), cycle.to_string(), why)).collect()
-            },
-            difference,
-            missing_bills: shard.completeness().missing().unwrap_or(0),
-            lost_cycles: shard.completeness().lost_cycles().iter().map(ToString::to_string).collect(),
-            lost_id_runs: shard.completeness().lost_id_runs(),
-            waiting_bills: shard.waiting_bills().load().for_long(),
+        return Replica { shard: row.shard, state, difference, ..Replica::default() };
+    };
+    let state = match state_of(shard.group()) {
+        ReplicaState::Serves if shard.folds().hold_up_for().is_some_and(|waited| waited > HOLD_UP_MAX) => {
+            let why = context.disks.hinders_bills(context.node, &BTreeSet::from([context.node]));
+            ReplicaState::LacksBills(why.unwrap_or_else(|| "they are being computed".to_owned()))
         }
+        ReplicaState::Serves if !shard.has_begun() => ReplicaState::HasNoSlots,
+        ReplicaState::Serves if !shard.is_served() => ReplicaState::AwaitsUpgrade,
+        state => state,
+    };
+    Replica {
+        shard: row.shard,
+        state,
+        lacking: lacking_in(context, shard.group(), &row.nodes),
+        halted: shard.halted().into_iter().map(|(root, index)| (root.to_string(), index)).collect(),
+        unbillable: {
+            let all = shard.unbillable().into_iter();
+            all.map(|((root, cycle), why)| (root.to_string(), cycle.to_string(), why)).collect()
+        },
+        difference,
+        missing_bills: shard.completeness().missing().unwrap_or(0),
+        lost_cycles: shard.completeness().lost_cycles().iter().map(ToString::to_string).collect(),
+        lost_id_runs: shard.completeness().lost_id_runs(),
+        waiting_bills: shard.waiting_bills().load().for_long(),
     }
+}
 
-    fn state_of(&self, group: &Group) -> ReplicaState {
-        let status = group.watch();
-        let status = status.borrow();
-        match status.role {
-            Role::Stopped => {
-                ReplicaState::Stopped(status.failure.clone().unwrap_or_else(|| "the replica was shut down".to_owned()))
-            }
-            _ if group.is_in_doubt() => ReplicaState::IsInDoubt,
-            _ if !group.has_leader(&status) => ReplicaState::HasNoLeader,
-            Role::Leader if !group.has_majority(&status) => ReplicaState::HasNoMajority,
-            _ => ReplicaState::Serves,
+fn state_of(group: &Group) -> ReplicaState {
+    let status = group.watch();
+    let status = status.borrow();
+    match status.role {
+        Role::Stopped => {
+            ReplicaState::Stopped(status.failure.clone().unwrap_or_else(|| "the replica was shut down".to_owned()))
         }
+        _ if group.is_in_doubt() => ReplicaState::IsInDoubt,
+        _ if !group.has_leader(&status) => ReplicaState::HasNoLeader,
+        Role::Leader if !group.has_majority(&status) => ReplicaState::HasNoMajority,
+        _ => ReplicaState::Serves,
     }
+}
 
-    fn lacking_in(&self, group: &Group, desired: &[u64]) -> Vec<(u64, Lack)> {
-        let status = group.watch();
-        let status = status.borrow();
-        match status.role {
-            Role::Leader => lacking(self.node, desired, &status, &group.answering()),
-            _ => Vec::new(),
-        }
+fn lacking_in(context: &Context, group: &Group, desired: &[u64]) -> Vec<(u64, Lack)> {
+    let status = group.watch();
+    let status = status.borrow();
+    match status.role {
+        Role::Leader => lacking(context.node, desired, &status, &group.answering()),
+        _ => Vec::new(),
     }
 }
 

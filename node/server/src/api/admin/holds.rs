@@ -1,9 +1,8 @@
 //! Describes the holds that keep other work waiting, for `cluster status`.
 
-use reckoner_shard::base::time::SECOND;
-
-use crate::routing::context::Context;
-use crate::tables::command::StepKind;
+use reckoner_cluster::metadata::command::StepKind;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::time::SECOND;
 
 /// A job normally holds a catalogue for milliseconds.
 const HOLD_NANOSECONDS_MAX: i64 = 3 * SECOND;

@@ -6,59 +6,53 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use futures::stream;
 use prost::Message as _;
+use reckoner_cluster::apply::job::DOCUMENT_BYTES_MAX;
+use reckoner_cluster::apply::{opening, rehearsal};
+use reckoner_cluster::background::archive::{location, outboxes};
+use reckoner_cluster::background::moves::rebalancer;
+use reckoner_cluster::metadata::access_rows::AccessChange;
+use reckoner_cluster::metadata::command as meta;
+use reckoner_cluster::metadata::command::{Command as MetaCommand, NodeState};
+use reckoner_cluster::metadata::commerce::CommerceChange;
+use reckoner_cluster::metadata::survival::Former;
+use reckoner_cluster::peers::{blobs, calls, contents};
+use reckoner_cluster::replica::folds::FoldTask;
+use reckoner_cluster::replica::plain_folds;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::roster::{self, Page, RosterQuery};
+use reckoner_cluster::routing::shard_client::{self, Freshness};
+use reckoner_cluster::routing::usage::authorizations;
+use reckoner_cluster::routing::{directory, epochs, identity_check, lost_bills, numbers, payer_search, shard_facts};
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, ShardId, Slot};
+use reckoner_core::base::time::CycleId;
 use reckoner_raft::machine::Position;
 use reckoner_raft::types::NodeId;
+use reckoner_runtime::config::Member;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::internal::rpc::internal::Internal;
+use reckoner_runtime::internal::{
+    AuthorizationAnswers, AuthorizationCalls, BacklogsReply, BacklogsRequest, CheckArchiveReply, CheckArchiveRequest,
+    CheckIdentityReply, CheckIdentityRequest, CompletenessReply, CompletenessRequest, ContentsPart, ContentsRequest,
+    DescribeReply, DescribeRequest, DigestReply, DigestRequest, ExecuteReply, ExecuteRequest, FindPayersReply,
+    FindPayersRequest, FoldId, FoldedReply, FoldedRequest, ForgetActivityReply, ForgetActivityRequest, HealthReply,
+    HealthRequest, HelloReply, HelloRequest, JoinReply, JoinRequest, LostBillsReply, LostBillsRequest, MembersReply,
+    MembersRequest, NumbersReply, NumbersRequest, OpenJobReply, OpenJobRequest, OutboxReply, OutboxRequest,
+    PlainFoldId, ProposeReply, ProposeRequest, ReadIndexReply, ReadIndexRequest, RehearseReply, RehearseRequest,
+    RequestErasureReply, RequestErasureRequest, RootsPart, RootsRequest, ShardFactsReply, ShardFactsRequest, SlotHash,
+    StageBlobReply, StageBlobRequest, TransferLeadershipReply, TransferLeadershipRequest,
+};
 use reckoner_sdk::task;
-use reckoner_shard::base::hash::Hash;
-use reckoner_shard::base::id::{AccountId, ShardId, Slot};
-use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::admissible::Proposer;
 use reckoner_shard::machine::command::Outcome;
 use reckoner_shard::machine::encoding::codec::{self, Entry};
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
-use super::cluster;
+use super::health;
 use super::health::Finding;
-use super::warnings;
+use super::{cluster, warnings};
 use crate::api::wire;
-use crate::apply::job::DOCUMENT_BYTES_MAX;
-use crate::apply::{opening, rehearsal};
-use crate::base::config::Member;
-use crate::base::error::ApiError;
-use crate::base::internal::rpc::internal::Internal;
-use crate::base::internal::{
-    AuthorizationAnswers, AuthorizationCalls, CheckIdentityReply, CheckIdentityRequest, CompletenessReply,
-    CompletenessRequest, ContentsPart, ContentsRequest, DescribeReply, DescribeRequest, DigestReply, DigestRequest,
-    ExecuteReply, ExecuteRequest, FoldId, FoldedReply, FoldedRequest, HealthReply, HealthRequest, HelloReply,
-    HelloRequest, JoinReply, JoinRequest, MembersReply, MembersRequest, NumbersReply, NumbersRequest, PlainFoldId,
-    ProposeReply, ProposeRequest, ReadIndexReply, ReadIndexRequest, RootsPart, RootsRequest, SlotHash, StageBlobReply,
-    StageBlobRequest, TransferLeadershipReply, TransferLeadershipRequest,
-};
-use crate::base::internal::{BacklogsReply, BacklogsRequest, ForgetActivityReply, ForgetActivityRequest};
-use crate::base::internal::{
-    CheckArchiveReply, CheckArchiveRequest, OutboxReply, OutboxRequest, RequestErasureReply, RequestErasureRequest,
-};
-use crate::base::internal::{
-    FindPayersReply, FindPayersRequest, LostBillsReply, LostBillsRequest, OpenJobReply, OpenJobRequest, RehearseReply,
-    RehearseRequest, ShardFactsReply, ShardFactsRequest,
-};
-use crate::drive::archive::{location, outboxes};
-use crate::drive::moves::rebalancer;
-use crate::peers::{blobs, calls, contents};
-use crate::replica::folds::FoldTask;
-use crate::replica::plain_folds;
-use crate::routing::context::Context;
-use crate::routing::lost_bills;
-use crate::routing::payer_search;
-use crate::routing::roster::{self, Page, RosterQuery};
-use crate::routing::shard_client::{self, Freshness};
-use crate::routing::usage::authorizations;
-use crate::routing::{directory, epochs, identity_check, numbers, shard_facts};
-use crate::tables::access_rows::AccessChange;
-use crate::tables::command::{self as meta, Command as MetaCommand, NodeState};
-use crate::tables::commerce::CommerceChange;
-use crate::tables::survival::Former;
 
 /// How long the leader may look for its majority.
 const BARRIER_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
@@ -198,7 +192,7 @@ impl Internal for InternalService {
     }
 
     async fn health(&self, _request: Request<HealthRequest>) -> Result<Response<HealthReply>, Status> {
-        let findings = self.0.findings().iter().map(Finding::to_wire).collect();
+        let findings = health::findings(&self.0).iter().map(Finding::to_wire).collect();
         Ok(Response::new(HealthReply { node: self.0.node, findings }))
     }
 

@@ -6,33 +6,30 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use prometheus::{CounterVec, GaugeVec, Opts, Registry, TextEncoder};
-use reckoner_raft::group::{Group, Role};
-use reckoner_raft::store::disk::Space;
-use reckoner_shard::base::time::{DAY, Timestamp};
-use reckoner_shard::base::work_counts::{
+use reckoner_cluster::metadata::access::TOKENS_MAX;
+use reckoner_cluster::metadata::commerce::{ENDPOINTS_MAX, FILES_MAX};
+use reckoner_cluster::metadata::state::REPLICAS_MAX;
+use reckoner_cluster::peers::clock_sync;
+use reckoner_cluster::replica::shard::Shard;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::time::{DAY, Timestamp};
+use reckoner_core::base::work_counts::{
     BILL_READS, CONTRACT_COMPILATIONS, CONTRACT_PARSES, CONTRACT_SERIALISATIONS, PLAN_EXPANSIONS, RATINGS,
 };
+use reckoner_raft::group::{Group, Role};
+use reckoner_raft::store::disk::Space;
+use reckoner_runtime::counts::register;
+use reckoner_runtime::host::memory::Allocator;
+use reckoner_runtime::host::{memory, process};
+use reckoner_runtime::internal::{Backlog, BacklogKind};
 use reckoner_shard::machine::limits::Limit;
 use tokio::time::timeout;
 
-use super::archive_status;
-use super::backlog;
-use super::backup_status;
-use super::health;
 use super::survey::{STATES, Survey, Surveys};
 use super::warnings::REPORT_TIMEOUT;
+use super::{archive_status, backlog, backup_status, health};
+use crate::access::caller;
 use crate::api::invoicing::numbers;
-use crate::base::counts::register;
-use crate::base::internal::{Backlog, BacklogKind};
-use crate::base::memory::Allocator;
-use crate::base::{memory, process};
-use crate::gate::caller;
-use crate::peers::clock_sync;
-use crate::replica::shard::Shard;
-use crate::routing::context::Context;
-use crate::tables::access::TOKENS_MAX;
-use crate::tables::commerce::{ENDPOINTS_MAX, FILES_MAX};
-use crate::tables::state::REPLICAS_MAX;
 
 /// The page.
 pub(in crate::api) async fn page(context: &Arc<Context>, surveys: &Arc<Surveys>) -> String {
@@ -90,7 +87,7 @@ fn node(page: &mut Page, context: &Context) {
     page.set("reckoner_build_info", "Always 1; the label shows the version of the binary", &version, 1.0);
 
     let mut set = |name, help, value| page.set(name, help, &[], value);
-    let findings = context.findings();
+    let findings = health::findings(context);
     set(
         "reckoner_storage_format",
         "Storage format version that this node writes",

@@ -1,25 +1,24 @@
 //! Changing which nodes there are and who leads: plans, what they risk, and their word to the meta group. The calls
-//! arrive in [`super::cluster`]; who follows a plan is [`crate::drive::moves::rebalancer`].
+//! arrive in [`super::cluster`]; who follows a plan is [`reckoner_cluster::background::moves::rebalancer`].
 
 use std::sync::Arc;
 
 use futures::future::join_all;
+use reckoner_cluster::background::moves::rebalancer;
+use reckoner_cluster::metadata::command::{Command, NodeRow, NodeState, ReplicasRow, SetNode, encode};
+use reckoner_cluster::metadata::state::{MetaState, REPLICAS_MAX};
+use reckoner_cluster::metadata::{plan, topology};
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::shard_client;
+use reckoner_core::base::id::ShardId;
+use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_raft::types::{GroupId, NodeId};
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::internal::TransferLeadershipRequest;
+use reckoner_runtime::internal::rpc::internal;
 use reckoner_sdk::proto::{PlanReply, PlannedMove, SetNodeRequest};
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::base::refusal::{Reason, Refusal};
 use tokio::time::timeout;
-
-use crate::base::error::ApiError;
-use crate::base::internal::TransferLeadershipRequest;
-use crate::base::internal::rpc::internal;
-use crate::drive::moves::rebalancer;
-use crate::peers::calls;
-use crate::routing::context::Context;
-use crate::routing::shard_client;
-use crate::tables::command::{Command, NodeRow, NodeState, ReplicasRow, SetNode, encode};
-use crate::tables::state::{MetaState, REPLICAS_MAX};
-use crate::tables::{plan, topology};
 
 /// Sets the desired state of a node, or tells what would come of it.
 pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result<PlanReply, ApiError> {

@@ -1,28 +1,28 @@
 //! Changing how many shards there are and which slots they have: plans, what they risk, and their word to the meta
-//! group; and comparing the replicas of shards. Who follows a plan is [`crate::drive::moves::slot_migration`].
+//! group; and comparing the replicas of shards. Who follows a plan is
+//! [`reckoner_cluster::background::moves::slot_migration`].
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::join_all;
+use reckoner_cluster::background::moves::rebalancer;
+use reckoner_cluster::metadata::command::{Command, SetLayout, encode};
+use reckoner_cluster::metadata::layout::{self, LayoutChange, MOVE_SLOTS_MAX};
+use reckoner_cluster::metadata::state::MetaState;
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::peers::check_results::{Check, End};
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::shard_client;
+use reckoner_core::base::id::ShardId;
+use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_raft::types::GroupId;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::set_layout_request::Change;
 use reckoner_sdk::proto::{
     CheckDifference, CheckShardsReply, LayoutReply, PlannedSlots, SetLayoutRequest, ShardCheck, ShardChecking,
 };
-use reckoner_shard::base::id::ShardId;
-use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::command as shard_command;
-
-use crate::base::error::ApiError;
-use crate::drive::moves::rebalancer;
-use crate::peers::calls;
-use crate::peers::check_results::{Check, End};
-use crate::routing::context::Context;
-use crate::routing::shard_client;
-use crate::tables::command::{Command, SetLayout, encode};
-use crate::tables::layout::{self, LayoutChange, MOVE_SLOTS_MAX};
-use crate::tables::state::MetaState;
 
 /// How often a request is planned anew when the map changed meanwhile.
 const PLANS_MAX: usize = 4;

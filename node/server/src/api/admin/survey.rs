@@ -7,20 +7,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::store::catalogues::Catalogues;
+use reckoner_core::base::id::{AccountId, ShardId};
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::series::{Dimensions, MeteredDimensions};
+use reckoner_runtime::workers;
 use reckoner_sdk::task;
-use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::SlotData;
 use reckoner_shard::machine::totals::Totals;
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::usage::series::{Dimensions, MeteredDimensions};
 use tokio::time::Instant;
 
-use crate::base::workers;
-use crate::gate::caller;
-use crate::routing::context::Context;
-use crate::store::catalogues::Catalogues;
+use crate::access::caller;
 
 /// Between two surveys, at least; and as a multiple of the time that the last one took.
 const INTERVAL: Duration = Duration::from_secs(10);

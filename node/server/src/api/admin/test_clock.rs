@@ -3,20 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use reckoner_cluster::background::receivables::provider_book;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{DAY, Timestamp};
+use reckoner_runtime::clock::Clock as _;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::test_clock::{TestClock, TimedLoop};
 use reckoner_sdk::proto::rpc::test_clock::TestClock as TestClockCalls;
 use reckoner_sdk::proto::{AdvanceTestClockRequest, ShowTestClockRequest, TestClockReply};
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{DAY, Timestamp};
 use reckoner_shard::machine::command::Command;
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
 use crate::api::invoicing::bills::deadline_of;
-use crate::base::clock::Clock as _;
-use crate::base::error::ApiError;
-use crate::base::test_clock::{TestClock, TimedLoop};
-use crate::drive::receivables::provider_book;
-use crate::routing::context::Context;
 
 /// After this, a call answers that it is still running.
 const PATIENCE: Duration = Duration::from_secs(20);

@@ -4,26 +4,26 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
+use reckoner_cluster::background::archive::location;
+use reckoner_cluster::metadata::command::NodeRow;
+use reckoner_cluster::metadata::commerce::CommerceState;
+use reckoner_cluster::metadata::numbering::PAUSED;
+use reckoner_cluster::peers::calls::channel;
+use reckoner_cluster::peers::feed::names_type;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::time::{HOUR, MINUTE, SECOND, Timestamp};
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::internal::rpc::internal;
+use reckoner_runtime::internal::{
+    Backlog, BacklogKind, BacklogsReply, BacklogsRequest, ForgetActivityRequest, ProducerReport,
+};
 use reckoner_sdk::proto::{ForgetProducerReply, StatusWarning};
-use reckoner_shard::base::time::{HOUR, MINUTE, SECOND, Timestamp};
 use tokio::time::timeout;
 
 use super::archive_status;
 use super::backlog::{self, Backlogs};
+use crate::access::caller;
 use crate::api::invoicing::numbers;
-use crate::base::error::ApiError;
-use crate::base::internal::rpc::internal;
-use crate::base::internal::{
-    Backlog, BacklogKind, BacklogsReply, BacklogsRequest, ForgetActivityRequest, ProducerReport,
-};
-use crate::drive::archive::location;
-use crate::gate::caller;
-use crate::peers::calls::channel;
-use crate::peers::feed::names_type;
-use crate::routing::context::Context;
-use crate::tables::command::NodeRow;
-use crate::tables::commerce::CommerceState;
-use crate::tables::numbering::PAUSED;
 
 /// How long a node may take to report its backlogs.
 pub(super) const REPORT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -4,15 +4,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_cluster::apply::job::{self, Content};
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::directory;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::internal::JobDocument;
 
-use crate::apply::job::{self, Content};
-use crate::base::error::ApiError;
-use crate::base::internal::JobDocument;
-use crate::gate::caller::Caller;
-use crate::routing::context::Context;
-use crate::routing::directory;
+use crate::access::caller::Caller;
 
 /// Rejects a hierarchy that adds an account under a name outside the caller's reach.
 pub(super) async fn check(context: &Arc<Context>, caller: &Caller, documents: &[JobDocument]) -> Result<(), ApiError> {

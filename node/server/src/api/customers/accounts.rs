@@ -3,40 +3,41 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_cluster::peers::history;
+use reckoner_cluster::replica::billing;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::directory;
+use reckoner_cluster::routing::roster::{self, Page, RosterQuery};
+use reckoner_cluster::routing::shard_client::Freshness;
+use reckoner_core::account::directory::Membership as DirectoryEntry;
+use reckoner_core::account::tree::{self, Hierarchy as Tree};
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::{AccountId, ShardId};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::Rules;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::shared_terms::SharedTerms;
 use reckoner_raft::machine::Position;
+use reckoner_rating::annual::year_terms::BilledTerms;
+use reckoner_rating::invoicing::cycle::{CarryForward, Cycles, Inputs, post};
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::workers;
 use reckoner_sdk::proto::{
     Account, AccountMembership, BalanceBefore, ContractText, DocumentsReply, DocumentsRequest, ListAccountsReply,
     ListAccountsRequest, Membership, PostedBefore, ResolveReply, ResolveRequest, Resolved, ShowAccountReply,
     ShowAccountRequest, Version, YearTerms,
 };
-use reckoner_shard::account::directory::Membership as DirectoryEntry;
-use reckoner_shard::account::tree::{self, Hierarchy as Tree};
-use reckoner_shard::base::hash::Hash;
-use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::rules::Rules;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::annual::year_terms::BilledTerms;
-use reckoner_shard::billing::invoicing::cycle::{CarryForward, Cycles, Inputs, post};
-use reckoner_shard::contract::balance::BalanceKey;
+use reckoner_shard::machine::customers::profiles::cycle_address::CycleAddress;
 use reckoner_shard::machine::invoicing::fold_source::ExpectedPostings;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::{Blobs, CatalogueVersion, ContractVersion};
-use reckoner_shard::placement::slot_of;
-use reckoner_shard::pricing::shared_terms::SharedTerms;
+use reckoner_terms::balance::BalanceKey;
 
+use crate::access::caller::Caller;
 use crate::api::metering::counters;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::gate::caller::Caller;
-use crate::peers::history;
-use crate::replica::billing;
-use crate::routing::context::Context;
-use crate::routing::directory;
-use crate::routing::roster::{self, Page, RosterQuery};
-use crate::routing::shard_client::Freshness;
 
 /// Accounts of one question.
 const RESOLVE_ACCOUNTS_MAX: usize = 1_000;
@@ -363,7 +364,7 @@ fn basis_of(
     let fixed = interim_inputs(&row.cycles, cycle).filter(|_| as_billed).or(cut);
     let own = contract.and_then(|version| version.document().ok());
     let current = || row.address_in(cycle, Rules::of(view.machine), shared);
-    let basis = row.terms_basis(own.as_ref(), &fixed.map_or_else(current, Inputs::address));
+    let basis = row.terms_basis(own.as_ref(), &fixed.map_or_else(current, CycleAddress::of_inputs));
     Ok(serde_json::to_vec(&basis).expect("a basis is always JSON"))
 }
 

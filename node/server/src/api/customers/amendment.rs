@@ -3,29 +3,29 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::billing::invoicing::kind::Cause;
-use reckoner_shard::books::payer::Purchase;
+use reckoner_cluster::metadata::numbering::PAUSED;
+use reckoner_cluster::peers::blobs;
+use reckoner_cluster::replica::billing;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::shard_client;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_ledger::payer::Purchase;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::invoicing::kind::Cause;
+use reckoner_runtime::error::ApiError;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::Blobs as _;
-use reckoner_shard::placement::slot_of;
-use reckoner_shard::pricing::catalogue::Catalogue;
 use tokio::time::{Instant, sleep};
 
+use crate::access::caller::{self, Caller};
+use crate::access::grant::allows;
 use crate::api::invoicing::numbers;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::caller::{self, Caller};
-use crate::gate::grant::allows;
-use crate::peers::blobs;
-use crate::replica::billing;
-use crate::routing::context::Context;
-use crate::routing::shard_client;
-use crate::tables::numbering::PAUSED;
 
 /// How often a request is prepared while other nodes change the same contract.
 const TRIES_MAX: u32 = 20;

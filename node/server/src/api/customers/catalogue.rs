@@ -3,20 +3,19 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use reckoner_cluster::metadata::command::CatalogueRow;
+use reckoner_cluster::peers::{blobs, calls};
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::store::content::Hash;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::workers;
 use reckoner_sdk::proto::{
     BlobReply, BlobRequest, CatalogueVersion, ListCataloguesReply, ListCataloguesRequest, ShowCatalogueReply,
     ShowCatalogueRequest, Version,
 };
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::pricing::document::CatalogueDocument;
-
-use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::peers::{blobs, calls};
-use crate::routing::context::Context;
-use crate::store::content::Hash;
-use crate::tables::command::CatalogueRow;
 
 /// Answers the calls about price lists.
 pub struct CatalogueReader<'a>(pub &'a Arc<Context>);

@@ -4,26 +4,26 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use prost::Message as _;
+use reckoner_cluster::apply::{merge, opening, price_change, upgrade};
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::CatalogueName;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::rules::Feature;
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_core::pricing::document::price::{ChangeDocument, PriceChange, Rates, TierDocument};
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::internal::JobDocument;
 use reckoner_sdk::proto::rpc::changes::Changes;
 use reckoner_sdk::proto::{
     CheckReply, CheckRequest, CheckTextRequest, CheckUsageReply, CheckUsageRequest, JobReply, PriceTier,
     SetPriceRequest, SubmitRequest,
 };
-use reckoner_shard::base::id::CatalogueName;
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::base::rules::Feature;
-use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
-use reckoner_shard::pricing::document_price::{ChangeDocument, PriceChange, Rates, TierDocument};
 use tonic::{Request, Response, Status};
 
 use super::jobs::{self, Change};
 use super::{account_names, import, retroactive, texts};
+use crate::access::caller::{self, Caller};
 use crate::api::metering::dry_run;
-use crate::apply::{merge, opening, price_change, upgrade};
-use crate::base::error::ApiError;
-use crate::base::internal::JobDocument;
-use crate::gate::caller::{self, Caller};
-use crate::routing::context::Context;
 
 pub struct ChangesService(pub Arc<Context>);
 

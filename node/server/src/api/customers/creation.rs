@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::apply::opening;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::{directory, shard_client};
+use reckoner_core::base::hash::hex;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::placement::slot_of;
 use reckoner_files::documents::{Document, Draft};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{JobReply, JobStep};
-use reckoner_shard::base::hash::hex;
-use reckoner_shard::base::id::AccountId;
 use reckoner_shard::machine::command::{Command, CommandOutcome};
-use reckoner_shard::placement::slot_of;
 use serde_json::{Value, json};
 
 use super::{import, texts};
-use crate::apply::opening;
-use crate::base::error::ApiError;
-use crate::gate::caller::{self, Caller};
-use crate::routing::context::Context;
-use crate::routing::{directory, shard_client};
+use crate::access::caller::{self, Caller};
 
 /// A longer text is not read on the caller's thread, and probably lists accounts.
 const TEXT_BYTES_MAX: usize = 1 << 10;

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::documents::Documents;
 use reckoner_sdk::proto::{
     ApplyReply, ApplyRequest, ApplyTextRequest, BlobReply, BlobRequest, DocumentsReply, DocumentsRequest, EffectReply,
@@ -14,16 +16,9 @@ use tonic::{Request, Response, Status};
 
 use super::accounts::AccountReader;
 use super::catalogue::CatalogueReader;
-use super::changes;
-use super::creation;
-use super::import;
-use super::jobs;
-use super::sign_up;
-use super::texts;
+use super::{changes, creation, import, jobs, sign_up, texts};
+use crate::access::caller::{self, Caller};
 use crate::api::invoicing::overview;
-use crate::base::error::ApiError;
-use crate::gate::caller::{self, Caller};
-use crate::routing::context::Context;
 
 /// The service of documents.
 pub struct DocumentsService(pub Arc<Context>);

@@ -2,34 +2,34 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::{books, shard_client};
+use reckoner_core::base::id::{AccountId, ClauseId, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::lifetime::Lifetime;
+use reckoner_ledger::action::PayerAction;
+use reckoner_ledger::payer::Purchase;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::amendments::Amendments;
 use reckoner_sdk::proto::{
     AddAccountReply, AddAccountRequest, EndGrantRequest, GrantCouponRequest, GrantCreditRequest, GrantReply,
     SetAutoTopUpRequest, StopAutoTopUpRequest, TopUpRequest,
 };
-use reckoner_shard::base::id::{AccountId, ClauseId, Currency};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::books::action::PayerAction;
-use reckoner_shard::books::payer::Purchase;
-use reckoner_shard::contract::changes::request::{ChangeRequest, GrantSummary};
-use reckoner_shard::contract::document_clause::CreditStage;
-use reckoner_shard::contract::grant_request::{Benefit, ClauseGrant, GrantRequest};
-use reckoner_shard::contract::grants::AutoTopUpDocument;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::query::View;
-use reckoner_shard::placement::slot_of;
-use reckoner_shard::pricing::lifetime::Lifetime;
+use reckoner_terms::changes::grant_request::{Benefit, ClauseGrant, GrantRequest};
+use reckoner_terms::changes::grants::AutoTopUpDocument;
+use reckoner_terms::changes::request::{ChangeRequest, GrantSummary};
+use reckoner_terms::document::clause::CreditStage;
 use tonic::{Request, Response, Status};
 
 use super::{amendment, new_account, texts};
+use crate::access::caller::{self, Caller};
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::caller::{self, Caller};
-use crate::routing::context::Context;
-use crate::routing::{books, shard_client};
 
 /// Every later contract version repeats a grant's text.
 const TEXT_CHARS_MAX: usize = 200;

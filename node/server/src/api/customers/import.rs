@@ -7,29 +7,29 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use prost::Message as _;
-use reckoner_files::standard::IMPORT_ROWS_MAX;
+use reckoner_cluster::apply::upgrade;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::shard_client;
+use reckoner_core::account::document::{Close, Grace};
+use reckoner_core::base::id::{AccountId, ShardId};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::Feature;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::parties::profile::{CustomerProfile, ProfileChange};
+use reckoner_core::placement::slot_of;
+use reckoner_files::documents::standard::IMPORT_ROWS_MAX;
+use reckoner_runtime::error::{ApiError, refusal_out};
 use reckoner_sdk::proto::{
     CreateCustomerRequest, CustomerRow, ImportCustomersRequest, ImportRequest, SignUpReply, SignUpVerdict,
 };
 use reckoner_sdk::wire::profiles::{IMPORT_BYTES_MAX, sign_up_fields};
-use reckoner_shard::account::document::{Close, Grace};
-use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::profile::{CustomerProfile, ProfileChange};
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::rules::Feature;
-use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done, Enrolment, SignUpDates};
 use reckoner_shard::machine::customers::enrolment::ENROLMENTS_MAX;
-use reckoner_shard::placement::slot_of;
 
 use super::import_dates::{DateReader, RowDates};
 use super::import_terms::{Terms, TermsTable};
-use crate::apply::upgrade;
-use crate::base::error::{ApiError, refusal_out};
-use crate::gate::caller::{self, Caller};
-use crate::gate::grant::allows;
-use crate::routing::context::Context;
-use crate::routing::shard_client;
+use crate::access::caller::{self, Caller};
+use crate::access::grant::allows;
 
 /// Bytes of the standard contracts of one call.
 const CONTRACTS_BYTES_MAX: usize = 1 << 20;

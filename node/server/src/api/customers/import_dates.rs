@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
-use reckoner_files::zones::calendar_in;
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::money::Quantity;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_core::pricing::active::Span;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::plan::PlanAnchor;
+use reckoner_core::pricing::sign_up::BillingDay;
+use reckoner_files::documents::zones::calendar_in;
 use reckoner_sdk::proto::CreateCustomerRequest;
-use reckoner_shard::base::calendar::Calendar;
-use reckoner_shard::base::money::Quantity;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
-use reckoner_shard::contract::plan_months::needs_plan_months;
-use reckoner_shard::contract::subscription::PlanSubscription;
-use reckoner_shard::contract::timeline::timeline;
 use reckoner_shard::machine::command::SignUpDates;
-use reckoner_shard::pricing::active::Span;
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document_plan::PlanAnchor;
-use reckoner_shard::pricing::sign_up::BillingDay;
+use reckoner_terms::subscriptions::plan_months::needs_plan_months;
+use reckoner_terms::subscriptions::subscription::PlanSubscription;
+use reckoner_terms::subscriptions::timeline::timeline;
 
 /// How far ahead a customer may begin: its first cycle never changes, so a mistyped year would take its name for good.
 const AHEAD_MAX_NS: i64 = 366 * DAY;

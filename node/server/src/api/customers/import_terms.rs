@@ -4,31 +4,30 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use reckoner_files::standard;
-use reckoner_sdk::source::finding::Source;
-use reckoner_shard::account::document::{Close, Grace};
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::electronic_address::ElectronicAddress;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::id::WaveName;
-use reckoner_shard::base::problem::Problem;
-use reckoner_shard::base::profile::CustomerProfile;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::base::vat_id::vat_id;
-use reckoner_shard::contract::document::{ANY_CUSTOMER, ContractDocument, SubscriptionDocument};
-use reckoner_shard::contract::holdings::memo::Memo;
-use reckoner_shard::contract::shared::document::SharedContractDocument;
+use reckoner_cluster::apply::{job, recipient};
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::account::document::{Close, Grace};
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::id::{AccountId, WaveName};
+use reckoner_core::base::problem::Problem;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::parties::electronic_address::ElectronicAddress;
+use reckoner_core::parties::profile::CustomerProfile;
+use reckoner_core::parties::vat_id::vat_id;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::shared_terms::contract_at;
+use reckoner_files::documents::standard;
+use reckoner_files::source::finding::Source;
+use reckoner_runtime::error::ApiError;
 use reckoner_shard::machine::command::Enrolment;
 use reckoner_shard::machine::customers::enrolment::MAIN_SUBSCRIPTION;
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::shared_terms::contract_at;
+use reckoner_terms::document::{ANY_CUSTOMER, ContractDocument, SubscriptionDocument};
+use reckoner_terms::holdings::memo::Memo;
+use reckoner_terms::shared::document::SharedContractDocument;
 
 use super::texts;
-use crate::apply::{job, recipient};
-use crate::base::error::ApiError;
-use crate::peers::calls;
-use crate::routing::context::Context;
 
 /// Different terms in one call. Each is validated by itself.
 const TERMS_MAX: usize = 2_000;

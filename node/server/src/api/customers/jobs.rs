@@ -6,30 +6,32 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use reckoner_cluster::apply::job::{self, Content};
+use reckoner_cluster::apply::merge::changes_catalogue;
+use reckoner_cluster::apply::opening::job_document;
+use reckoner_cluster::apply::opening::public_document;
+use reckoner_cluster::apply::opening::{self, JOB_ID_BYTES_MAX};
+use reckoner_cluster::metadata::command::{JobRow, StepState};
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_runtime::error::{ApiError, refusal_out};
+use reckoner_runtime::internal::rpc::internal;
+use reckoner_runtime::internal::{JobDocument, OpenJobRequest};
 use reckoner_sdk::error::{Error, reason_of};
 use reckoner_sdk::grpc::stub::Stub;
 use reckoner_sdk::proto::rpc::documents;
 use reckoner_sdk::proto::{
     ApplyReply, ApplyRequest, Correction, Document, JobReply, JobRequest, JobStep, JobSummary, ListJobsReply,
 };
-use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::customers::etags::ABSENT;
 use tokio::time::{Instant, timeout};
 use tonic::{Request, Status};
 
 use super::account_names;
-use crate::apply::job::{self, Content};
-use crate::apply::merge::changes_catalogue;
-use crate::apply::opening::{self, JOB_ID_BYTES_MAX};
-use crate::base::error::{ApiError, refusal_out};
-use crate::base::internal::rpc::internal;
-use crate::base::internal::{JobDocument, OpenJobRequest};
-use crate::gate::caller::Caller;
-use crate::gate::grant::allows;
-use crate::gate::results::PARTLY_APPLIED;
-use crate::peers::calls;
-use crate::routing::context::Context;
-use crate::tables::command::{JobRow, StepState};
+use crate::access::caller::Caller;
+use crate::access::grant::allows;
+use crate::access::results::PARTLY_APPLIED;
 
 /// The longest that a job is waited for in one call.
 const JOB_WAIT_MAX: Duration = Duration::from_secs(50);
@@ -68,7 +70,7 @@ impl Change {
 
 /// Starts a job of complete documents, if the caller may apply them all.
 pub async fn start(context: &Arc<Context>, caller: &Caller, request: ApplyRequest) -> Result<ApplyReply, ApiError> {
-    let documents = request.documents.into_iter().enumerate().map(|(at, document)| JobDocument::new(at, document));
+    let documents = request.documents.into_iter().enumerate().map(|(at, document)| job_document(at, document));
     open(context, caller, &Change { job: request.job.clone(), ..Change::default() }, documents.collect()).await?;
     Ok(ApplyReply { job: request.job })
 }
@@ -79,7 +81,7 @@ async fn open(
     change: &Change,
     documents: Vec<JobDocument>,
 ) -> Result<(), ApiError> {
-    documents.iter().try_for_each(|document| check_grant(caller, &document.to_public()))?;
+    documents.iter().try_for_each(|document| check_grant(caller, &public_document(document)))?;
     account_names::check(context, caller, &documents).await?;
     let Change { job, request, may_be_partial, .. } = change.clone();
     let request = OpenJobRequest { job: caller.job_id(job), documents, request, may_be_partial };

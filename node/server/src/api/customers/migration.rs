@@ -2,24 +2,24 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::shard_client::{self, Freshness};
+use reckoner_core::base::id::{ProducerId, Slot};
+use reckoner_core::base::rules::MACHINE_VERSION;
+use reckoner_core::placement::{SLOTS, slot_of};
+use reckoner_runtime::config::Config;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::migration::Migration;
 use reckoner_sdk::proto::{
     ContinueBillIdsRequest, CountedNumbers, DescribeReply, DescribeRequest, LoadCountersRequest, LoadProducersRequest,
     LoadReply, ShowProducerReply, ShowProducerRequest,
 };
-use reckoner_shard::base::id::{ProducerId, Slot};
-use reckoner_shard::base::rules::MACHINE_VERSION;
 use reckoner_shard::machine::command::{Command, CommandOutcome};
 use reckoner_shard::machine::takeover::request::{InheritedProducers, NumberedProducer, Takeover};
-use reckoner_shard::placement::{SLOTS, slot_of};
 use serde_json::{Value, json};
 use tonic::{Request, Response, Status};
 
 use crate::api::wire;
-use crate::base::config::Config;
-use crate::base::error::ApiError;
-use crate::routing::context::Context;
-use crate::routing::shard_client::{self, Freshness};
 
 /// Serves the calls of `migration.proto`.
 pub struct MigrationService(pub Arc<Context>);

@@ -3,20 +3,20 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::account::document::{AccountDocument, HierarchyDocument};
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::internal::JobDocument;
 use reckoner_sdk::proto::{AddAccountReply, AddAccountRequest};
-use reckoner_shard::account::document::{AccountDocument, HierarchyDocument};
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{CycleId, Timestamp};
 
 use super::jobs::{self, Change};
 use super::texts;
+use crate::access::caller::{self, Caller};
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::base::internal::JobDocument;
-use crate::gate::caller::{self, Caller};
-use crate::routing::context::Context;
 
 const JOB_WAIT_MS: u32 = 20_000;
 

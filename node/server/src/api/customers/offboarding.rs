@@ -4,39 +4,39 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_cluster::background::archive::erasure;
+use reckoner_cluster::background::receivables::provider_book::change_tables;
+use reckoner_cluster::metadata::access_rows::{Change, TokenIds};
+use reckoner_cluster::metadata::commerce::CommerceChange;
+use reckoner_cluster::replica::commitments;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::shard_client;
+use reckoner_core::base::id::{AccountId, ShardId};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, DAY, Timestamp};
+use reckoner_core::base::wide::Rounding;
+use reckoner_core::placement::slot_of;
+use reckoner_ledger::day::Day;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::offboarding::Offboarding;
 use reckoner_sdk::proto::{
     DeleteCustomerRequest, EndCustomerReply, EndCustomerRequest, EraseCustomerRequest, Grant, RemovalReply,
 };
 use reckoner_sdk::task;
-use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
-use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::books::day::Day;
 use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Done};
 use reckoner_shard::machine::offboarding::request::{OffboardingAction, OffboardingRequest};
 use reckoner_shard::machine::query::View;
-use reckoner_shard::placement::slot_of;
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
 use super::retained_data;
+use crate::access::audit;
+use crate::access::caller::{self, Caller};
 use crate::api::admin::access::{AccessService, is_link};
 use crate::api::invoicing::bills::deadline_of;
 use crate::api::invoicing::{close, issued};
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::drive::archive::erasure;
-use crate::drive::receivables::provider_book::change_tables;
-use crate::gate::audit;
-use crate::gate::caller::{self, Caller};
-use crate::replica::commitments;
-use crate::routing::context::Context;
-use crate::routing::shard_client;
-use crate::tables::access_rows::{Change, TokenIds};
-use crate::tables::commerce::CommerceChange;
 
 /// Serves the calls of `offboarding.proto`.
 pub struct OffboardingService(pub Arc<Context>);

@@ -3,18 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_core::pricing::document::plan::PlanDocument;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::plans::Plans;
 use reckoner_sdk::proto::{ListPlansReply, ListPlansRequest, PlanSummary, ShowCatalogueRequest};
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::pricing::document_plan::PlanDocument;
 use tonic::{Request, Response, Status};
 
 use super::catalogue::CatalogueReader;
-use crate::base::error::ApiError;
-use crate::gate::caller;
-use crate::peers::calls;
-use crate::routing::context::Context;
+use crate::access::caller;
 
 pub struct PlansService(pub Arc<Context>);
 

@@ -2,31 +2,30 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::apply::{job, recipient};
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::shard_client;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::problem::Problem;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::parties::profile::{CustomerProfile, ProfileChange};
+use reckoner_core::placement::slot_of;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::profiles::Profiles;
 use reckoner_sdk::proto::{
     self, CreateCustomerRequest, ImportCustomersRequest, ListAccountsReply, ListAccountsRequest, ProfileReply,
     SearchCustomersRequest, ShowProfileRequest, SignUpReply, UpdateProfileRequest,
 };
 use reckoner_sdk::wire::profiles::{change_in, profile_out, sign_up_fields};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::problem::Problem;
-use reckoner_shard::base::profile::CustomerProfile;
-use reckoner_shard::base::profile::ProfileChange;
-use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::customers::etags;
 use reckoner_shard::machine::query::View;
-use reckoner_shard::placement::slot_of;
 use tonic::{Request, Response, Status};
 
 use super::accounts::AccountReader;
 use super::{import, texts};
+use crate::access::caller::{self, Caller};
 use crate::api::wire;
-use crate::apply::{job, recipient};
-use crate::base::error::ApiError;
-use crate::gate::caller::{self, Caller};
-use crate::routing::context::Context;
-use crate::routing::shard_client;
 
 /// Each word of a query is compared with every customer.
 const QUERY_BYTES_MAX: usize = 300;

@@ -1,13 +1,13 @@
 //! Lists the data about a customer that remains after it is deleted or erased.
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::placement::slot_of;
 use reckoner_sdk::proto::{RetainedData, Token};
 use reckoner_sdk::wording::count;
-use reckoner_shard::base::id::AccountId;
 use reckoner_shard::machine::query::View;
-use reckoner_shard::placement::slot_of;
 
-use crate::gate::caller;
-use crate::routing::context::Context;
+use crate::access::caller;
 
 /// Places that Reckoner never rewrites.
 const APPEND_ONLY: [(&str, &str); 4] = [

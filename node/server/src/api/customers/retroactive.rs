@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::apply::{merge, opening, upgrade};
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::Feature;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::internal::JobDocument;
 use reckoner_sdk::proto::{CheckReply, Document};
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::rules::Feature;
 
 use super::jobs;
-use crate::apply::{merge, opening, upgrade};
-use crate::base::error::ApiError;
-use crate::base::internal::JobDocument;
-use crate::gate::caller::{self, Caller};
-use crate::routing::context::Context;
+use crate::access::caller::{self, Caller};
 
 /// Lets the contracts among `documents` change closed cycles.
 pub(super) async fn confirm(context: &Context, documents: &mut [JobDocument]) -> Result<(), Refusal> {

@@ -6,26 +6,27 @@ use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
+use reckoner_cluster::apply::opening::job_document;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::roster;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_files::documents::{Draft, JOB_DOCUMENTS_MAX};
+use reckoner_files::source::omitted::customer::CustomerVersions;
+use reckoner_runtime::error::{ApiError, refusal_out};
+use reckoner_runtime::internal::JobDocument;
 use reckoner_sdk::proto::{
     Hierarchy, JobReply, ListAccountsRequest, PutCustomerReply, PutDocumentRequest, SignUpReply, SignUpRequest,
     SignUpVerdict,
 };
-use reckoner_sdk::source::omitted::customer::CustomerVersions;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::customers::etags;
 use serde_json::Value;
 
 use super::jobs::{self, Change};
 use super::{creation, texts};
+use crate::access::audit;
+use crate::access::caller::Caller;
 use crate::api::wire;
-use crate::base::error::{ApiError, refusal_out};
-use crate::base::internal::JobDocument;
-use crate::gate::audit;
-use crate::gate::caller::Caller;
-use crate::routing::context::Context;
-use crate::routing::roster;
 
 /// Customers that are looked up at once.
 const LOOKUPS_AT_ONCE: usize = 32;
@@ -191,7 +192,7 @@ async fn prepare(context: &Arc<Context>, customer: String, draft: Draft) -> Resu
         let hierarchy = before.clone().and_then(|stored| serde_json::from_value(stored).ok());
         let stored = CustomerVersions { hierarchy, contracts: Vec::new() };
         let document = texts::complete(draft.clone(), ("Hierarchy", ("customer", &customer)), defaults, stored)?;
-        Ok(Candidate { customer, draft, document: JobDocument { etags, ..JobDocument::new(0, document) }, before })
+        Ok(Candidate { customer, draft, document: JobDocument { etags, ..job_document(0, document) }, before })
     })
     .await
 }

@@ -3,43 +3,43 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::peers::blobs::catalogues_of;
+use reckoner_cluster::replica::billing::{self, FoldScope, Source};
+use reckoner_cluster::routing::books;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_ledger::action::PayerAction;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::payer::Purchase;
+use reckoner_rating::input::{FoldError, FoldInput};
+use reckoner_rating::invoicing::difference::after;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::workers;
 use reckoner_sdk::proto::{
     ListSubscriptionsReply, ListSubscriptionsRequest, SubscriptionPhase, SubscriptionReply,
     SubscriptionRequest as WireRequest, SubscriptionSummary,
 };
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::input::{FoldError, FoldInput};
-use reckoner_shard::billing::invoicing::difference::after;
-use reckoner_shard::books::action::PayerAction;
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::payer::Purchase;
-use reckoner_shard::contract::changes::request::{ChangeRequest, SubscriptionRequest};
-use reckoner_shard::contract::document::{ChangeDocument, Settle, SubscriptionDocument, SubscriptionStatus};
-use reckoner_shard::contract::subscription_history::SubscriptionHistory;
-use reckoner_shard::contract::terms::Contract;
-use reckoner_shard::contract::timeline::timeline;
 use reckoner_shard::machine::authorization::quote::Quote;
 use reckoner_shard::machine::authorization::rater::Rater;
 use reckoner_shard::machine::changes::proposal::Proposal;
 use reckoner_shard::machine::command::{Command, Done};
 use reckoner_shard::machine::state::RootRow;
-use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_terms::changes::request::{ChangeRequest, SubscriptionRequest};
+use reckoner_terms::contract::Contract;
+use reckoner_terms::document::{ChangeDocument, Settle, SubscriptionDocument, SubscriptionStatus};
+use reckoner_terms::subscriptions::history::SubscriptionHistory;
+use reckoner_terms::subscriptions::timeline::timeline;
 
 use super::amendment::{
     after_pending_bills, after_pending_payments, check_may_amend, check_may_charge, commit, newest_catalogue,
 };
+use crate::access::caller::{self, Caller};
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::gate::caller::{self, Caller};
-use crate::peers::blobs::catalogues_of;
-use crate::replica::billing::{self, FoldScope, Source};
-use crate::routing::books;
-use crate::routing::context::Context;
 
 /// Starts, changes or ends a subscription, or tells what that would cost.
 pub async fn change(

@@ -4,26 +4,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use reckoner_cluster::apply::job::ACCOUNT_MOVE;
+use reckoner_cluster::peers::resources::TEXT_ROOM_BYTES;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::directory;
+use reckoner_core::account::transfer::AccountTransferDocument;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
 use reckoner_files::documents::{self, Draft, SourceDocument};
+use reckoner_files::source::completion;
+use reckoner_files::source::finding::{Finding, Source};
+use reckoner_files::source::omitted::customer::CustomerVersions;
+use reckoner_files::source::omitted::notes::Notes;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::workers;
 use reckoner_sdk::proto::{Document, MoveAccountRequest};
-use reckoner_sdk::source::finding::{Finding, Source};
-use reckoner_sdk::source::omitted::customer::CustomerVersions;
-use reckoner_sdk::source::omitted::notes::Notes;
-use reckoner_shard::account::transfer::AccountTransferDocument;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::Timestamp;
 use serde_json::{Value, json};
 use tokio::sync::SemaphorePermit;
 
+use crate::access::caller::{self, Caller};
+use crate::access::usage::unknown_account;
 use crate::api::wire;
-use crate::apply::job::ACCOUNT_MOVE;
-use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::gate::caller::{self, Caller};
-use crate::gate::usage::unknown_account;
-use crate::peers::resources::TEXT_ROOM_BYTES;
-use crate::routing::context::Context;
-use crate::routing::directory;
 
 /// What findings call a request's text.
 pub const BODY: &str = "the body";
@@ -64,7 +65,9 @@ async fn with_plans(
     documents::join_plans(&mut read);
     let stated = read.iter().map(SourceDocument::wire).collect();
     if findings.is_empty() {
-        context.client.complete_plans(&mut read, caller::now(context).cycle()).await.map_err(ApiError::of_client)?;
+        completion::complete_plans(&context.client, &mut read, caller::now(context).cycle())
+            .await
+            .map_err(ApiError::of_client)?;
     }
     Ok(TextDocuments { stated, completed: on_worker(context, move || checked(&read, findings)).await? })
 }

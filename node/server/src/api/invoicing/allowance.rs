@@ -3,32 +3,32 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::replica::authorization::replies::{allowance_row, cap_rows, wallet_row};
+use reckoner_cluster::replica::authorization::sources;
+use reckoner_cluster::replica::billing::{self, FoldScope};
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::shard_client;
+use reckoner_core::base::id::{AccountId, ShardId};
+use reckoner_core::base::money::{Quantity, print_scaled};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::pricing::document::pool::PoolPeriod;
+use reckoner_core::pricing::pool::SplitKey;
+use reckoner_ledger::day::Day;
+use reckoner_rating::body::bill::{BillBody, Source};
+use reckoner_rating::input::FoldError;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::workers;
 use reckoner_sdk::proto::{
     AllowanceReply, AllowanceRequest, AllowanceRow, CurrentPlan, CycleTotalsReply, CycleTotalsRequest, Freshness,
     PayerCycleTotal, Position, UsageHold,
 };
-use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::money::{Quantity, print_scaled};
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::body::bill::{BillBody, Source};
-use reckoner_shard::billing::input::FoldError;
-use reckoner_shard::books::day::Day;
-use reckoner_shard::contract::subscription_history::SubscriptionHistory;
 use reckoner_shard::machine::authorization::rater::{MERGED_COUNTERS_MIN, Rater};
 use reckoner_shard::machine::invoicing::fold_source::FoldSource;
 use reckoner_shard::machine::query::View;
-use reckoner_shard::pricing::document_pool::PoolPeriod;
-use reckoner_shard::pricing::pool::SplitKey;
+use reckoner_terms::subscriptions::history::SubscriptionHistory;
 
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::replica::authorization::replies::{allowance_row, cap_rows, wallet_row};
-use crate::replica::authorization::sources;
-use crate::replica::billing::{self, FoldScope};
-use crate::routing::context::Context;
-use crate::routing::shard_client;
 
 const HOLDS_LISTED: usize = 100;
 

@@ -8,29 +8,29 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use reckoner_cluster::background::invoicing::batching::enough;
+use reckoner_cluster::background::invoicing::cycle_clock::{PLAIN_AHEAD, PLAIN_SLOTS_MAX, compactions, cut_commands};
+use reckoner_cluster::metadata::numbering::PAUSED;
+use reckoner_cluster::peers::contents;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::lost_bills;
+use reckoner_cluster::routing::roster::{self, CycleStage, Part, RosterQuery};
+use reckoner_cluster::routing::shard_client::{self, Freshness};
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::placement::slot_of;
+use reckoner_runtime::error::{ApiError, refusal_out};
+use reckoner_runtime::internal::{LostBillsReply, PlainSlot};
 use reckoner_sdk::proto::{CloseLeft, CloseProgress};
 use reckoner_sdk::task;
-use reckoner_shard::base::id::{AccountId, Slot};
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::rules::{Feature, supports};
-use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::command::{CUTS_MAX, Command, CommandOutcome, Done};
-use reckoner_shard::placement::slot_of;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::numbers;
-use crate::base::error::{ApiError, refusal_out};
-use crate::base::internal::{LostBillsReply, PlainSlot};
-use crate::drive::invoicing::batching::enough;
-use crate::drive::invoicing::cycle_clock::{PLAIN_AHEAD, PLAIN_SLOTS_MAX, compactions, cut_commands};
-use crate::peers::contents;
-use crate::routing::context::Context;
-use crate::routing::lost_bills;
-use crate::routing::roster::{self, CycleStage, Part, RosterQuery};
-use crate::routing::shard_client::{self, Freshness};
-use crate::tables::numbering::PAUSED;
 
 /// How often a bill run says how far it is.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);

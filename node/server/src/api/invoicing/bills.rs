@@ -3,6 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use reckoner_cluster::replica::actor::Read;
+use reckoner_cluster::replica::billing;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::{AccountId, ShardId};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::CycleId;
+use reckoner_rating::invoicing::cycle;
+use reckoner_rating::invoicing::kind::Kind;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::bills::Bills;
 use reckoner_sdk::proto::{
     AllowanceReply, AllowanceRequest, Bill, BillsReply, CloseAllRequest, CloseProgress, CloseReply, CloseRequest,
@@ -11,11 +20,6 @@ use reckoner_sdk::proto::{
     OverviewRequest, PartiesReply, PartiesRequest, PrintRequest, QueryUsageReply, QueryUsageRequest, RefundRequest,
     ShowBillsRequest, SubscriptionReply, SubscriptionRequest,
 };
-use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::invoicing::cycle;
-use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::machine::query::View;
 use tokio::time::Instant;
 use tokio_stream::StreamExt as _;
@@ -23,25 +27,16 @@ use tonic::codegen::BoxStream;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
 
-use super::allowance;
-use super::bill_run;
-use super::close;
-use super::explain;
 use super::issued::{
     IssuedBillRow, body_of, by_number, credited_number, cycles_of, estimate, estimate_out, id_of, is_shadow,
     issued_with_profile, lost_cycle, number_of, of_cycle, page, pro_forma, summary,
 };
-use super::overview;
-use super::papers;
 use super::payment_status::PaymentStatuses;
+use super::{allowance, bill_run, close, explain, overview, papers};
+use crate::access::caller;
 use crate::api::customers::subscriptions;
 use crate::api::metering::usage_query;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::caller;
-use crate::replica::actor::Read;
-use crate::replica::billing;
-use crate::routing::context::Context;
 
 /// The longest that a close waits for its bills in one call.
 const CLOSE_WAIT: Duration = Duration::from_secs(50);

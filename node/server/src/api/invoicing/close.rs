@@ -5,28 +5,28 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use reckoner_cluster::apply::upgrade::is_behind;
+use reckoner_cluster::metadata::numbering::PAUSED;
+use reckoner_cluster::replica::actor::Read;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::recall;
+use reckoner_cluster::routing::shard_client::{self, Freshness};
+use reckoner_core::base::id::{AccountId, ShardId};
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::base::rules::Rules;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::placement::slot_of;
 use reckoner_raft::machine::Position;
+use reckoner_rating::invoicing::cycle::{BillingRun, Late, Status};
+use reckoner_rating::invoicing::kind::{Cause, CreditedUsage, Kind};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{CloseReply, Freshness as WireFreshness};
-use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::refusal::Reason;
-use reckoner_shard::base::rules::Rules;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::invoicing::cycle::{BillingRun, Late, Status};
-use reckoner_shard::billing::invoicing::kind::{Cause, CreditedUsage, Kind};
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::query::View;
-use reckoner_shard::placement::slot_of;
 use tokio::time::{Instant, sleep};
 
 use super::{issued, numbers};
 use crate::api::wire;
-use crate::apply::upgrade::is_behind;
-use crate::base::error::ApiError;
-use crate::replica::actor::Read;
-use crate::routing::context::Context;
-use crate::routing::recall;
-use crate::routing::shard_client::{self, Freshness};
-use crate::tables::numbering::PAUSED;
 
 /// How often a waiting call looks; a fold of a small hierarchy takes less.
 pub(in crate::api) const LOOK_INTERVAL: Duration = Duration::from_millis(5);

@@ -3,24 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_cluster::peers::{blobs, history};
+use reckoner_cluster::replica::actor::Read;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::shared_terms::SharedTerms;
+use reckoner_rating::body::bill::{BillBody, Line, Source};
+use reckoner_rating::body::explain;
+use reckoner_rating::invoicing::kind::Kind;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{ExplainEntry, ExplainReply, ExplainRequest, UsageBehind, Version};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::{BillBody, Line, Source};
-use reckoner_shard::billing::body::explain;
-use reckoner_shard::billing::invoicing::kind::Kind;
-use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::pricing::shared_terms::SharedTerms;
+use reckoner_terms::document::ContractDocument;
 use serde_json::Value;
 
 use super::issued::{self, IssuedBillRow};
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::peers::blobs;
-use crate::peers::history;
-use crate::replica::actor::Read;
-use crate::routing::context::Context;
 
 /// Payers that a refusal names: all of a large hierarchy's do not fit an answer.
 const PAYERS_NAMED: usize = 10;

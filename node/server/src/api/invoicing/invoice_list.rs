@@ -3,14 +3,14 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{ListInvoicesReply, ListInvoicesRequest};
 
 use super::issued::{cycles_of, lost_cycle, of_cycle, page, summary};
 use super::payment_status::PaymentStatuses;
+use crate::access::caller::Caller;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::caller::Caller;
-use crate::routing::context::Context;
 
 pub async fn list(
     context: &Arc<Context>,

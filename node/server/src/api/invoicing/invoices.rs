@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_rating::invoicing::kind::ALL_THAT_IS_OPEN;
 use reckoner_sdk::proto::rpc::invoices::Invoices;
 use reckoner_sdk::proto::{
     CloseReply, CreateInvoiceRequest, DismissUnpricedRequest, IssuedReply, ListInvoicesReply, ListInvoicesRequest,
     ListUnpricedReply, ListUnpricedRequest, RefundLineRequest, RefundRequest, RefundServiceRequest, UnpricedCycle,
     VoidRequest,
 };
-use reckoner_shard::billing::invoicing::kind::ALL_THAT_IS_OPEN;
 use tonic::{Request, Response, Status};
 
 use super::bills::deadline_of;
 use super::{invoice_list, one_off, refund, unpriced, void};
-use crate::gate::caller;
-use crate::routing::context::Context;
+use crate::access::caller;
 
 /// The service of changes to issued invoices.
 pub struct InvoicesService(pub Arc<Context>);

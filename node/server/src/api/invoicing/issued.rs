@@ -3,31 +3,30 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::peers::history::CyclesWith;
+use reckoner_cluster::peers::{contents, history};
+use reckoner_cluster::replica::actor::Read;
+use reckoner_cluster::replica::billing::{self, FoldScope, Source};
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::invoice_numbers::{BillMention, InvoiceNumbers};
+use reckoner_core::base::id::{AccountId, GroupName};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::content::ContentId;
+use reckoner_core::placement::slot_of;
+use reckoner_rating::body::bill::{BillBody, bill_number};
+use reckoner_rating::body::codec::{self, CodecError};
+use reckoner_rating::body::overview::Overview;
+use reckoner_rating::invoicing::cycle::IssuedBill;
+use reckoner_rating::invoicing::kind::Kind;
+use reckoner_rating::pro_forma::{of_group, terms_of};
+use reckoner_render::wire as out;
+use reckoner_render::wire::SHADOW;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::workers;
 use reckoner_sdk::proto::{Bill, BillForm, BillProfile, BillSummary};
-use reckoner_sdk::wire::bills as out;
-use reckoner_sdk::wire::bills::SHADOW;
 use reckoner_sdk::wire::profiles::bill_profile_out;
-use reckoner_shard::base::id::{AccountId, GroupName};
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::{BillBody, bill_number};
-use reckoner_shard::billing::body::codec::{self, CodecError};
-use reckoner_shard::billing::body::overview::Overview;
-use reckoner_shard::billing::invoicing::cycle::IssuedBill;
-use reckoner_shard::billing::invoicing::kind::Kind;
-use reckoner_shard::billing::pro_forma::{of_group, terms_of};
-use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::query::View;
-use reckoner_shard::placement::slot_of;
-
-use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::peers::history::CyclesWith;
-use crate::peers::{contents, history};
-use crate::replica::actor::Read;
-use crate::replica::billing::{self, FoldScope, Source};
-use crate::routing::context::Context;
-use crate::routing::invoice_numbers::{BillMention, InvoiceNumbers};
 
 /// A bill that has its number.
 pub struct IssuedBillRow {
@@ -353,8 +352,8 @@ pub async fn lost_cycle(
 
 #[cfg(test)]
 mod tests {
-    use reckoner_shard::base::id::Currency;
-    use reckoner_shard::base::time::Timestamp;
+    use reckoner_core::base::id::Currency;
+    use reckoner_core::base::time::Timestamp;
 
     use super::*;
 

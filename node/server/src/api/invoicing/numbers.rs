@@ -3,25 +3,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_cluster::background::moves::rebalancer;
+use reckoner_cluster::metadata::command::Command;
+use reckoner_cluster::metadata::numbering::{ResumeNumbering, SeriesRow};
+use reckoner_cluster::peers::{blobs, calls};
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::numbers;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::parties::numbering::{COUNTER_MAX, NumberPattern, NumberSeriesDocument};
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::internal::{CounterRange, NumberedBill, SeriesUse};
 use reckoner_sdk::proto::rpc::numbers::Numbers;
 use reckoner_sdk::proto::{
     FindNumberReply, FindNumberRequest, ListNumberSeriesRequest, NumberGap, NumberSeries, NumberSeriesReply,
     ResumeNumberingRequest,
 };
-use reckoner_shard::base::numbering::{COUNTER_MAX, NumberPattern, NumberSeriesDocument};
-use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::state::Blobs as _;
 use tonic::{Request, Response, Status};
 
-use crate::base::error::ApiError;
-use crate::base::internal::{CounterRange, NumberedBill, SeriesUse};
-use crate::drive::moves::rebalancer;
-use crate::gate::caller;
-use crate::peers::{blobs, calls};
-use crate::routing::context::Context;
-use crate::routing::numbers;
-use crate::tables::command::Command;
-use crate::tables::numbering::{ResumeNumbering, SeriesRow};
+use crate::access::caller;
 
 /// The service of invoice numbers.
 pub struct NumbersService(pub Arc<Context>);

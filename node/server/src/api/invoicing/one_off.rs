@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::money::{Quantity, Rate, parse_scaled};
+use reckoner_rating::invoicing::kind::{Cause, OneOff, OneOffLine};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{self, CreateInvoiceRequest, IssuedReply};
-use reckoner_shard::base::money::{Quantity, Rate, parse_scaled};
-use reckoner_shard::billing::invoicing::kind::{Cause, OneOff, OneOffLine};
 use tokio::time::Instant;
 
 use super::requested_run::RequestedRun;
+use crate::access::caller;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::caller;
-use crate::routing::context::Context;
 
 /// A percentage with this many decimals is a share at the scale of a [`Rate`].
 const PERCENT_DECIMALS: u32 = 16;

@@ -7,7 +7,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
+use reckoner_cluster::apply::job::{self, Content};
+use reckoner_cluster::apply::merge;
+use reckoner_cluster::apply::opening::job_document;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::CycleId;
 use reckoner_files::effect::{Proposal, bundle_of};
+use reckoner_render::wire::{SHADOW, body_of};
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::internal::JobDocument;
 use reckoner_sdk::client::Client;
 use reckoner_sdk::customers::CycleState;
 use reckoner_sdk::error::Error;
@@ -16,22 +27,12 @@ use reckoner_sdk::proto::{
     OverviewRequest, OverviewRow,
 };
 use reckoner_sdk::task::Offload;
-use reckoner_sdk::wire::bills::{SHADOW, body_of};
-use reckoner_shard::base::id::{AccountId, Currency};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::CycleId;
 
 use super::papers::offload;
+use crate::access::caller::Caller;
 use crate::api::customers::accounts::AccountReader;
 use crate::api::customers::texts;
 use crate::api::wire;
-use crate::apply::job::{self, Content};
-use crate::apply::merge;
-use crate::base::error::ApiError;
-use crate::base::internal::JobDocument;
-use crate::gate::caller::Caller;
-use crate::routing::context::Context;
 
 /// Customers of a page, by default and at most: each costs a few folds.
 const PAGE_CUSTOMERS: (u32, u32) = (100, 500);
@@ -232,7 +233,7 @@ pub async fn proposal_in(context: &Context, text: Bytes) -> Result<Proposal, Api
 
 async fn read_proposal(context: &Context, text: Bytes) -> Result<Proposal, ApiError> {
     let sent = texts::all(context, text).await?.completed;
-    let mut documents = Vec::from_iter(sent.iter().enumerate().map(|(at, sent)| JobDocument::new(at, sent.clone())));
+    let mut documents = Vec::from_iter(sent.iter().enumerate().map(|(at, sent)| job_document(at, sent.clone())));
     merge::complete_customers(context, &sent, &mut documents).await?;
     texts::on_worker(context, move || proposal_of(&documents)).await
 }

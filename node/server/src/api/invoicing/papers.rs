@@ -4,26 +4,26 @@
 use std::sync::Arc;
 
 use futures::{StreamExt as _, stream};
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::parties::party::BillToDocument;
+use reckoner_ledger::day::Day;
 use reckoner_render::export::dataset::Dataset;
 use reckoner_render::export::event_journal::{self, Dialect, JournalDetail, JournalRequest};
 use reckoner_render::export::run::{self, Selection, Totals};
 use reckoner_render::export::table::csv_header;
 use reckoner_render::invoice::fetch::InvoiceReader;
 use reckoner_render::invoice::print::{self, Format};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::{ExportJournalRequest, ExportRequest, FilePart, PartiesReply, PrintRequest};
 use reckoner_sdk::task::Offload;
-use reckoner_shard::base::party::BillToDocument;
-use reckoner_shard::books::day::Day;
-use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::state::Blobs as _;
+use reckoner_terms::document::ContractDocument;
 use tonic::codegen::BoxStream;
 
+use crate::access::caller::Caller;
 use crate::api::receivables::books_wire::{needed, optional};
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::caller::Caller;
-use crate::routing::context::Context;
 
 pub(in crate::api) const CSV: &str = "text/csv; charset=utf-8; header=present";
 pub(in crate::api) const TEXT: &str = "text/plain; charset=utf-8";

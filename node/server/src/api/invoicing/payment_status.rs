@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_cluster::peers::payment_pages;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_core::placement::slot_of;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::ledger::{ItemKey, MEMORY_DAYS};
+use reckoner_rating::body::bill::BillBody;
 use reckoner_sdk::proto::{Bill, BillSummary, Role};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::ledger::{ItemKey, MEMORY_DAYS};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::receivables::books_query::PayerBooks;
-use reckoner_shard::placement::slot_of;
 
 use super::issued::{IssuedBillRow, body_of};
-use crate::gate::caller::{self, Caller};
-use crate::peers::payment_pages;
-use crate::routing::context::Context;
+use crate::access::caller::{self, Caller};
 
 /// A list does not decode a longer bill only for its due date.
 const LISTED_LINES_MAX: u32 = 2_000;

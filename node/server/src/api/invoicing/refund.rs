@@ -2,28 +2,28 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::replica::authorization::sources;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::invoice_numbers::add_to_refusal;
+use reckoner_core::base::id::ClauseId;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::pricing::order::Stage;
+use reckoner_rating::adjustments::refund::{check_line, check_service};
+use reckoner_rating::body::bill::{BillBody, Source};
+use reckoner_rating::invoicing::kind::{Cause, Kind, Refund};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{CloseReply, RefundRequest};
-use reckoner_shard::base::id::ClauseId;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::rules::{Feature, supports};
-use reckoner_shard::billing::adjustments::refund::{check_line, check_service};
-use reckoner_shard::billing::body::bill::{BillBody, Source};
-use reckoner_shard::billing::invoicing::kind::{Cause, Kind, Refund};
-use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::machine::command::Command;
-use reckoner_shard::pricing::order::Stage;
+use reckoner_terms::balance::BalanceKind;
 use tokio::time::{Instant, sleep};
 
 use super::close::{LOOK_INTERVAL, made, read_upgraded};
 use super::issued::{self, IssuedBillRow};
+use crate::access::caller::{self, Caller};
 use crate::api::customers::{amendment, texts};
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::caller::{self, Caller};
-use crate::replica::authorization::sources;
-use crate::routing::context::Context;
-use crate::routing::invoice_numbers::add_to_refusal;
 
 /// Credits a bill, or the charge of one of its lines or services, and waits for the documents until `deadline`. Without
 /// any, nothing was left to credit.

@@ -4,12 +4,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use reckoner_cluster::peers::{blobs, history};
+use reckoner_cluster::replica::billing::{self, FoldScope};
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::CycleId;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::invoicing::kind::{Cause, Kind};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{Bill, BillForm, Freshness, IssuedReply};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::billing::invoicing::kind::{Cause, Kind};
 use reckoner_shard::machine::command::Command;
 use reckoner_shard::machine::query::View;
 use tokio::time::{Instant, sleep};
@@ -18,10 +22,6 @@ use super::close::{self, LOOK_INTERVAL};
 use super::issued;
 use crate::api::customers::texts::on_worker;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::peers::{blobs, history};
-use crate::replica::billing::{self, FoldScope};
-use crate::routing::context::Context;
 
 /// A bill run that a caller asks for.
 pub struct RequestedRun<'a> {

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::routing::books;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::placement::slot_of;
+use reckoner_ledger::action::SlotAction;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{DismissUnpricedRequest, ListUnpricedReply, ListUnpricedRequest, UnpricedCycle};
-use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::placement::slot_of;
 
 use crate::api::receivables::books_wire::{PAGE_ROWS, first_slot, slots_from, token_after};
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::routing::books;
-use crate::routing::context::Context;
 
 /// A page has slots of one shard.
 pub async fn list(context: &Arc<Context>, request: ListUnpricedRequest) -> Result<ListUnpricedReply, ApiError> {

@@ -3,16 +3,19 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use reckoner_cluster::apply::job;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::invoice_numbers::add_to_refusal;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::CycleId;
+use reckoner_files::source::omitted::customer::CustomerVersions;
+use reckoner_rating::body::bill::{BillBody, postings};
+use reckoner_rating::invoicing::kind::{Cause, Kind, Void};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{IssuedReply, VoidRequest};
-use reckoner_sdk::source::omitted::customer::CustomerVersions;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::billing::body::bill::postings;
-use reckoner_shard::billing::invoicing::kind::{Cause, Kind, Void};
-use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::query::View;
+use reckoner_terms::document::ContractDocument;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -20,10 +23,6 @@ use super::issued;
 use super::requested_run::{Preview, RequestedRun};
 use crate::api::customers::texts;
 use crate::api::wire;
-use crate::apply::job;
-use crate::base::error::ApiError;
-use crate::routing::context::Context;
-use crate::routing::invoice_numbers::add_to_refusal;
 
 pub async fn void(context: &Arc<Context>, request: VoidRequest, deadline: Instant) -> Result<IssuedReply, ApiError> {
     let (root, form) = (&wire::account_in(&request.customer)?, request.form());

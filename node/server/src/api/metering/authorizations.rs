@@ -2,28 +2,28 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::rows::{self, Row};
+use reckoner_cluster::routing::shard_client;
+use reckoner_cluster::routing::usage::{properties, routes};
+use reckoner_core::base::time::{SECOND, Timestamp};
+use reckoner_core::usage::record::check_ids;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::authorizations::Authorizations;
 use reckoner_sdk::proto::{
     AuthorizeReply, AuthorizeRequest, CycleTotalsReply, CycleTotalsRequest, ReleaseAuthorizationReply,
     ReleaseAuthorizationRequest,
 };
-use reckoner_shard::base::time::{SECOND, Timestamp};
 use reckoner_shard::machine::authorization::call::{TIME_TOLERANCE, TTL_SECONDS_MAX};
 use reckoner_shard::machine::authorization::change::{HoldAction, HoldChange};
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
-use reckoner_shard::usage::record::check_ids;
 use tonic::{Request, Response, Status};
 
+use crate::access::authorization::authorize;
+use crate::access::caller::{self, Caller};
+use crate::access::usage::unknown_account;
 use crate::api::invoicing::allowance;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::authorization::authorize;
-use crate::gate::caller::{self, Caller};
-use crate::gate::usage::unknown_account;
-use crate::routing::context::Context;
-use crate::routing::rows::{self, Row};
-use crate::routing::shard_client;
-use crate::routing::usage::{properties, routes};
 
 pub struct AuthorizationsService(pub Arc<Context>);
 

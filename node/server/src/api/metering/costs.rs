@@ -1,26 +1,26 @@
-//! Groups a cycle's usage charges by day and by dimension. `billing::costs` in the shard crate allocates them.
+//! Groups a cycle's usage charges by day and by dimension. `reckoner_rating::costs` allocates them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_cluster::replica::billing::{self, FoldScope, Source};
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::money::{Money, print_scaled};
+use reckoner_core::base::rules::Rules;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::pricing::catalogue::Meter;
+use reckoner_rating::costs::{Cost, CostKey, daily_costs};
+use reckoner_rating::invoicing::difference::after;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::workers;
 use reckoner_sdk::proto::rpc::costs::Costs;
 use reckoner_sdk::proto::{Attribute, CostRow, QueryCostsReply, QueryCostsRequest};
-use reckoner_shard::base::money::{Money, print_scaled};
-use reckoner_shard::base::rules::Rules;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::billing::costs::{Cost, CostKey, daily_costs};
-use reckoner_shard::billing::invoicing::difference::after;
 use reckoner_shard::machine::invoicing::fold_source::FoldSource;
-use reckoner_shard::pricing::catalogue::Meter;
 use tonic::{Request, Response, Status};
 
 use super::usage_query::{ATTRIBUTE, ROWS_MAX, series_dimension};
+use crate::access::caller;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::gate::caller;
-use crate::replica::billing::{self, FoldScope, Source};
-use crate::routing::context::Context;
 
 /// The dimensions beside attributes.
 const DIMENSIONS: [&str; 8] = ["meter", "sku", "service", "account", "payer", "group", "operation", "region"];

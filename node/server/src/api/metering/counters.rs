@@ -4,35 +4,35 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_cluster::peers::history::CyclesWith;
+use reckoner_cluster::peers::{blobs, contents, history};
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::hash::{Hash, hex};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::print_scaled;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::content::ContentId;
+use reckoner_core::placement::slot_of;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::record::{EachRecord, with_size};
+use reckoner_core::pricing::document::{Aggregation, Bucket};
+use reckoner_core::usage::counter::SideCell;
+use reckoner_core::usage::series::SeriesKey;
 use reckoner_files::bundle::unhex;
+use reckoner_rating::invoicing::cycle::Phase;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::workers;
 use reckoner_sdk::proto::{GetUsageReply, GetUsageRequest, UsageCounter};
 use reckoner_sdk::wire::usage::attributes;
-use reckoner_shard::base::calendar::Calendar;
-use reckoner_shard::base::hash::{Hash, hex};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::print_scaled;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::invoicing::cycle::Phase;
 use reckoner_shard::machine::invoicing::archive::read_archive;
-use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::invoicing::fold_source::FoldCounter;
 use reckoner_shard::machine::pages::issued_month::IssuedMonth;
 use reckoner_shard::machine::query::{Resolution, UsageLine, View};
 use reckoner_shard::machine::record::customer::Customer;
 use reckoner_shard::machine::state::{Blobs, MeterRow};
-use reckoner_shard::placement::slot_of;
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::{Aggregation, Bucket};
-use reckoner_shard::pricing::document_record::{EachRecord, with_size};
-use reckoner_shard::usage::counter::SideCell;
-use reckoner_shard::usage::series::SeriesKey;
 
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::peers::history::CyclesWith;
-use crate::peers::{blobs, contents, history};
-use crate::routing::context::Context;
 
 /// Reads counters of one cycle: on time first, what came late beside it.
 pub async fn get(context: &Arc<Context>, request: GetUsageRequest) -> Result<GetUsageReply, ApiError> {

@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::peers::blobs;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::shard_client;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::placement::slot_of;
+use reckoner_runtime::error::{ApiError, refusal_out};
+use reckoner_runtime::workers;
 use reckoner_sdk::proto::{CheckUsageReply, CheckUsageRequest, RecordToCheck, RejectedRecord};
 use reckoner_sdk::wire::usage::record;
-use reckoner_shard::base::refusal::Refusal;
-use reckoner_shard::placement::slot_of;
 
-use crate::base::error::{ApiError, refusal_out};
-use crate::base::workers;
-use crate::gate::caller::{self, Caller};
-use crate::gate::usage;
-use crate::peers::blobs;
-use crate::routing::context::Context;
-use crate::routing::shard_client;
+use crate::access::caller::{self, Caller};
+use crate::access::usage;
 
 pub async fn check(
     context: &Arc<Context>,

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::peers::id_search;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::{rows, shard_client};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::slot_of;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{FindIdsReply, FindIdsRequest, RecordKey};
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::machine::metering::producer_history::IdPlace;
-use reckoner_shard::placement::slot_of;
+use reckoner_shard::machine::metering::producers::history::IdPlace;
 
+use crate::access::caller::Caller;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::caller::Caller;
-use crate::peers::id_search;
-use crate::routing::context::Context;
-use crate::routing::{rows, shard_client};
 
 pub async fn find(context: &Arc<Context>, caller: &Caller, request: FindIdsRequest) -> Result<FindIdsReply, ApiError> {
     let FindIdsRequest { producer, records } = request;

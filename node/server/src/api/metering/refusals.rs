@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use reckoner_cluster::metadata::command::{NodeRow, NodeState};
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::routing::context::Context;
+use reckoner_runtime::refused_records::ENTRIES_MAX;
 use reckoner_sdk::proto::rpc::usage;
 use reckoner_sdk::proto::{ListRefusalsReply, ListRefusalsRequest};
 use tokio::time::timeout;
 
-use crate::base::refused_records::ENTRIES_MAX;
-use crate::gate::caller::Caller;
-use crate::peers::calls;
-use crate::routing::context::Context;
-use crate::tables::command::{NodeRow, NodeState};
+use crate::access::caller::Caller;
 
 /// A node that is away must not hold a page up.
 const PATIENCE: Duration = Duration::from_secs(1);

@@ -5,8 +5,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
+use reckoner_cluster::apply::upgrade::is_supported;
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::routing::calendars;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::rows::Row;
+use reckoner_core::base::id::{ProducerId, ShardId};
+use reckoner_core::base::rules::Feature;
+use reckoner_core::placement::slot_of;
+use reckoner_core::usage::correction::{RecordReference, needs_record_states};
+use reckoner_core::usage::segment::Batch;
 use reckoner_intake::calendars::CALENDARS_MAX;
 use reckoner_raft::machine::Position;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::push_reply::Result as Pushed;
 use reckoner_sdk::proto::rpc::usage::Usage;
 use reckoner_sdk::proto::{
@@ -15,29 +26,18 @@ use reckoner_sdk::proto::{
     ResolveRequest, UsageSettingsReply, UsageSettingsRequest,
 };
 use reckoner_sdk::wire::usage::RowVerdicts;
-use reckoner_shard::base::id::{ProducerId, ShardId};
-use reckoner_shard::base::rules::Feature;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done, FileProgress};
-use reckoner_shard::placement::slot_of;
-use reckoner_shard::usage::correction::{RecordReference, needs_record_states};
-use reckoner_shard::usage::segment::Batch;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::{id_lookup, refusals};
+use crate::access::caller::{self, Caller, CallerKind};
+use crate::access::usage;
 use crate::api::customers::accounts::AccountReader;
 use crate::api::wire;
-use crate::apply::upgrade::is_supported;
-use crate::base::error::ApiError;
-use crate::gate::caller::{self, Caller, CallerKind};
-use crate::gate::usage;
-use crate::peers::calls;
-use crate::routing::calendars;
-use crate::routing::context::Context;
-use crate::routing::rows::Row;
-pub use crate::routing::usage::batch::CONFIRM_MAX;
-use crate::routing::usage::{batch, properties};
-use crate::routing::{epochs, shard_client};
+pub use reckoner_cluster::routing::usage::batch::CONFIRM_MAX;
+use reckoner_cluster::routing::usage::{batch, properties};
+use reckoner_cluster::routing::{epochs, shard_client};
 
 /// Batches of one stream that are under way at once: enough to keep the log busy over a round trip, little enough that
 /// one stream does not take all the room.

@@ -7,24 +7,24 @@ use std::sync::Arc;
 use jiff::civil::Date;
 use jiff::tz::{Offset, TimeZone};
 use jiff::{Span, Zoned};
+use reckoner_cluster::peers::blobs;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::money::print_scaled;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, DAY, Period, Timestamp};
+use reckoner_core::pricing::catalogue::Meter;
+use reckoner_core::pricing::document::{Aggregation, Bucket};
+use reckoner_core::usage::day_log::is_dated;
+use reckoner_core::usage::series::SeriesKey;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{Attribute, QueryUsageReply, QueryUsageRequest, UsageWindow};
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::calendar::Calendar;
-use reckoner_shard::base::money::print_scaled;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{CycleId, DAY, Period, Timestamp};
 use reckoner_shard::machine::query::{Resolution, UsageLine, View};
-use reckoner_shard::pricing::catalogue::Meter;
-use reckoner_shard::pricing::document::{Aggregation, Bucket};
-use reckoner_shard::usage::day_log::is_dated;
-use reckoner_shard::usage::series::SeriesKey;
 
 use super::counters::{bucket_start, with_its_size, with_lines};
+use crate::access::caller;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::caller;
-use crate::peers::blobs;
-use crate::routing::context::Context;
 
 /// Months of one query: each closed one is read from its archive.
 const CYCLES_MAX: u32 = 24;

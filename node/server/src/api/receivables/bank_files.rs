@@ -4,30 +4,30 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use reckoner_cluster::background::receivables::provider_book::change_tables;
+use reckoner_cluster::metadata::commerce::{BankFileRow, CommerceChange, CommerceState};
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::routing::books;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::{Currency, Slot};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::placement::SLOTS;
+use reckoner_integrations::bank::order_text;
+use reckoner_integrations::bank::pain::{self, BankOrder, Creditor, FileKind, MandateAmendment};
+use reckoner_ledger::action::SlotAction;
+use reckoner_ledger::cash::instrument::{PostalAddress, check_iban, is_in_eea};
+use reckoner_ledger::cash::payment::{Direction, Route};
+use reckoner_ledger::cash::reference::Reference;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::ledger::{ItemKey, MEMORY_DAYS};
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::workers;
 use reckoner_sdk::proto::{self, BankFile, ListPaymentsRequest, PutBankFileRequest};
-use reckoner_shard::base::id::{Currency, Slot};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::books::cash::instrument::{PostalAddress, check_iban, is_in_eea};
-use reckoner_shard::books::cash::payment::{Direction, Route};
-use reckoner_shard::books::cash::reference::Reference;
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::ledger::{ItemKey, MEMORY_DAYS};
 use reckoner_shard::machine::command::Done;
-use reckoner_shard::placement::SLOTS;
 
 use super::mandate_ids;
-use crate::bank::order_text;
-use crate::bank::pain::{self, BankOrder, Creditor, FileKind, MandateAmendment};
-use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::drive::receivables::provider_book::change_tables;
-use crate::gate::caller;
-use crate::peers::calls;
-use crate::routing::books;
-use crate::routing::context::Context;
-use crate::tables::commerce::{BankFileRow, CommerceChange, CommerceState};
+use crate::access::caller;
 
 /// Payments of one file, about: banks take no more, and it is some 40 MB.
 const PAYMENTS_MAX: u32 = 50_000;

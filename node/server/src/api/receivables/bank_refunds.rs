@@ -3,18 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use reckoner_cluster::routing::books;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::money::Money;
+use reckoner_ledger::action::PayerAction;
+use reckoner_ledger::bank::bank_entry::BankEntry;
+use reckoner_ledger::cash::payment::{Direction, Route};
+use reckoner_ledger::cash::reference::Reference;
+use reckoner_ledger::ledger::PaymentId;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{ListPayersRequest, Payment};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::books::action::PayerAction;
-use reckoner_shard::books::bank::bank_entry::BankEntry;
-use reckoner_shard::books::cash::payment::{Direction, Route};
-use reckoner_shard::books::cash::reference::Reference;
-use reckoner_shard::books::ledger::PaymentId;
-
-use crate::base::error::ApiError;
-use crate::routing::books;
-use crate::routing::context::Context;
 
 /// The payer's oldest refund of the entry's amount that no other entry shows. `taken` are those of other entries.
 pub async fn recorded(

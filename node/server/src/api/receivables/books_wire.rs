@@ -4,21 +4,21 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::invoice_numbers::{BillMention, InvoiceNumbers};
+use reckoner_cluster::routing::shard_client::{self, Freshness};
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::placement::SLOTS;
+use reckoner_ledger::cash::instrument::{Instrument, Means, PostalAddress};
+use reckoner_ledger::cash::payment::Payment;
+use reckoner_ledger::cash::reference::Reference;
+use reckoner_ledger::day::Day;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto;
-use reckoner_shard::base::id::{AccountId, Slot};
-use reckoner_shard::books::cash::instrument::{Instrument, Means, PostalAddress};
-use reckoner_shard::books::cash::payment::Payment;
-use reckoner_shard::books::cash::reference::Reference;
-use reckoner_shard::books::day::Day;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::receivables::books_query::PayerBooks;
-use reckoner_shard::placement::SLOTS;
 
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::routing::context::Context;
-use crate::routing::invoice_numbers::{BillMention, InvoiceNumbers};
-use crate::routing::shard_client::{self, Freshness};
 
 /// A page ends with the slot that takes it past so many rows.
 pub const PAGE_ROWS: usize = 1_000;

@@ -2,30 +2,30 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::background::receivables::provider_book;
+use reckoner_cluster::routing::books;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::invoice_numbers::{BillMention, InvoiceNumbers};
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::{Feature, supports};
+use reckoner_core::base::time::{HOUR, SECOND, Timestamp};
+use reckoner_core::placement::slot_of;
+use reckoner_integrations::provider::{CheckoutRequest, Direction, HostedPages, Order};
+use reckoner_ledger::action::PayerAction;
+use reckoner_ledger::cash::checkout::NewCheckout;
+use reckoner_ledger::cash::instrument::Means;
+use reckoner_ledger::ledger::{ItemKey, PaymentId, total};
+use reckoner_ledger::payer::OpenCheckout;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{Checkout, CompleteCheckoutRequest, CreateCheckoutRequest};
-use reckoner_shard::base::id::{AccountId, Currency};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::rules::{Feature, supports};
-use reckoner_shard::base::time::{HOUR, SECOND, Timestamp};
-use reckoner_shard::books::action::PayerAction;
-use reckoner_shard::books::cash::checkout::NewCheckout;
-use reckoner_shard::books::cash::instrument::Means;
-use reckoner_shard::books::ledger::{ItemKey, PaymentId, total};
-use reckoner_shard::books::payer::OpenCheckout;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::receivables::books_query::PayerBooks;
-use reckoner_shard::placement::slot_of;
 
 use super::books_wire::{needed, optional, payer_in};
+use crate::access::caller;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::drive::receivables::provider_book;
-use crate::gate::caller;
-use crate::outside::provider::{CheckoutRequest, Direction, HostedPages, Order};
-use crate::routing::books;
-use crate::routing::context::Context;
-use crate::routing::invoice_numbers::{BillMention, InvoiceNumbers};
 
 /// Automatic collection waits while a page is open, so its life is short.
 const LIFETIME: i64 = HOUR;

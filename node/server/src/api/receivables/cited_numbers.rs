@@ -5,15 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::numbering::NumberPattern;
-use reckoner_shard::books::ledger::total;
-
-use crate::bank::camt::StatementEntry;
-use crate::base::error::ApiError;
-use crate::base::internal::NumberedBill;
-use crate::routing::context::Context;
-use crate::routing::numbers;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::numbers;
+use reckoner_core::base::money::Money;
+use reckoner_core::parties::numbering::NumberPattern;
+use reckoner_integrations::bank::camt::StatementEntry;
+use reckoner_ledger::ledger::total;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::internal::NumberedBill;
 
 /// The bills whose invoice numbers appear in a statement.
 pub struct CitedNumbers {

@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_ledger::action::PayerAction;
+use reckoner_ledger::cash::instrument::{Means, PostalAddress};
+use reckoner_ledger::day::Day;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::collection::Collection;
 use reckoner_sdk::proto::*;
-use reckoner_shard::books::action::PayerAction;
-use reckoner_shard::books::cash::instrument::{Means, PostalAddress};
-use reckoner_shard::books::day::Day;
 use tonic::{Request, Response, Status};
 
 use super::payments::{PaymentsService, means_in, name_in};
 use super::{checkouts, failed_mail};
-use crate::base::error::ApiError;
-use crate::gate::caller;
-use crate::routing::context::Context;
+use crate::access::caller;
 
 /// The service of payment methods and email.
 pub struct CollectionService(pub Arc<Context>);

@@ -2,40 +2,40 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::apply::upgrade;
+use reckoner_cluster::background::receivables::provider_book::change_tables;
+use reckoner_cluster::background::receivables::webhooks;
+use reckoner_cluster::metadata::commerce::{CommerceChange, EndpointRow, EndpointStatus};
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::peers::feed::{self, EventFilter, names_type};
+use reckoner_cluster::routing::books;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::invoice_numbers::InvoiceNumbers;
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::base::money::{Money, Quantity};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::rules::Feature;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::parties::payment_terms::is_word;
+use reckoner_core::placement::{SLOTS, slot_of};
+use reckoner_integrations::webhook::secret_text;
+use reckoner_ledger::action::SlotAction;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::notify::event;
+use reckoner_ledger::notify::event_text::event_types;
+use reckoner_ledger::notify::watch::{SHORTFALL_NEEDS_UPGRADE, Watch, WatchRule};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::events::Events;
 use reckoner_sdk::proto::*;
 use reckoner_sdk::trust::secret::Secret;
-use reckoner_shard::base::id::{AccountId, Slot};
-use reckoner_shard::base::money::{Money, Quantity};
-use reckoner_shard::base::payment_terms::is_word;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::rules::Feature;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::notify::event;
-use reckoner_shard::books::notify::event_text::event_types;
-use reckoner_shard::books::notify::watch::{SHORTFALL_NEEDS_UPGRADE, Watch, WatchRule};
 use reckoner_shard::machine::state::unknown_root;
-use reckoner_shard::placement::{SLOTS, slot_of};
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::books_wire::{PAGE_ROWS, needed, optional, slots_from, token_after};
+use crate::access::caller;
 use crate::api::invoicing::papers;
 use crate::api::wire;
-use crate::apply::upgrade;
-use crate::base::error::ApiError;
-use crate::drive::receivables::provider_book::change_tables;
-use crate::drive::receivables::webhooks;
-use crate::gate::caller;
-use crate::outside::webhook::secret_text;
-use crate::peers::calls;
-use crate::peers::feed::{self, EventFilter, names_type};
-use crate::routing::books;
-use crate::routing::context::Context;
-use crate::routing::invoice_numbers::InvoiceNumbers;
-use crate::tables::commerce::{CommerceChange, EndpointRow, EndpointStatus};
 
 /// Pages of the feed that one call reads from disk, so that a rare type does not make it long.
 const READS_MAX: usize = 256;

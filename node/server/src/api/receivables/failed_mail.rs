@@ -2,23 +2,23 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::background::receivables::mail_delivery::{event_of, failure_of};
+use reckoner_cluster::routing::books;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::invoice_numbers::{BillMention, InvoiceNumbers};
+use reckoner_cluster::routing::shard_client::{self, Freshness};
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_ledger::action::SlotAction;
+use reckoner_ledger::notify::mail::{MAIL_LANE, MailFailure};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{FailedMail, ListFailedMailReply, MailReply};
-use reckoner_shard::base::id::Slot;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::books::notify::mail::{MAIL_LANE, MailFailure};
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::machine::query::View;
 
 use super::books_wire::{PAGE_ROWS, first_slot, slots_from, token_after};
 use super::events::position_of;
-use crate::base::error::ApiError;
-use crate::drive::receivables::mail_delivery::{event_of, failure_of};
-use crate::gate::caller;
-use crate::routing::books;
-use crate::routing::context::Context;
-use crate::routing::invoice_numbers::{BillMention, InvoiceNumbers};
-use crate::routing::shard_client::{self, Freshness};
+use crate::access::caller;
 
 pub async fn list(context: &Arc<Context>, token: &str) -> Result<ListFailedMailReply, ApiError> {
     let (view, slots) = slots_from(context, first_slot(token)?).await?;

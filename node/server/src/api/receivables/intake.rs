@@ -4,28 +4,28 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::books::bank::bank_entry::{BankEntry, EntryStage};
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::ledger::MEMORY_DAYS;
+use reckoner_cluster::background::receivables::provider_book::change_tables;
+use reckoner_cluster::metadata::commerce::CommerceChange;
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::routing::books;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::placement::slot_of;
+use reckoner_integrations::bank::camt::{StatementEntry, StatementFile};
+use reckoner_integrations::bank::day_layout::{DayEntry, DayLayout, EntryOrigin};
+use reckoner_integrations::bank::repeats;
+use reckoner_integrations::bank::span::{KnownSpan, StatementSpan};
+use reckoner_ledger::action::SlotAction;
+use reckoner_ledger::bank::bank_entry::{BankEntry, EntryStage};
+use reckoner_ledger::day::Day;
+use reckoner_ledger::ledger::MEMORY_DAYS;
+use reckoner_runtime::error::ApiError;
 use reckoner_shard::machine::command::Done;
-use reckoner_shard::placement::slot_of;
 
 use super::books_wire::needed;
-use crate::bank::camt::{StatementEntry, StatementFile};
-use crate::bank::day_layout::{DayEntry, DayLayout, EntryOrigin};
-use crate::bank::repeats;
-use crate::bank::span::{KnownSpan, StatementSpan};
-use crate::base::error::ApiError;
-use crate::drive::receivables::provider_book::change_tables;
-use crate::gate::caller;
-use crate::peers::calls;
-use crate::routing::books;
-use crate::routing::context::Context;
-use crate::tables::commerce::CommerceChange;
+use crate::access::caller;
 
 /// The entries that no other statement has, each once.
 pub type RecordedEntries = Vec<(StatementEntry, BankEntry)>;
@@ -176,7 +176,7 @@ fn day_in(date: jiff::civil::Date, today: Day) -> Result<Day, ApiError> {
 /// A statement with an entry that cannot be booked is refused as a whole, before anything is.
 fn entry_in(own: &StatementEntry, today: Day) -> Result<BankEntry, ApiError> {
     let day = day_in(own.day, today)?;
-    let (amount, currency): (_, reckoner_shard::base::id::Currency) =
+    let (amount, currency): (_, reckoner_core::base::id::Currency) =
         (Money(own.amount), needed("currency", &own.currency)?);
     if amount.digits(currency).split('.').nth(1).map_or(0, str::len) > currency.minor_unit() as usize {
         return Err(ApiError::invalid(format!(

@@ -4,15 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::{books, payer_search};
+use reckoner_ledger::action::PayerAction;
+use reckoner_ledger::cash::payment::{Notice, NoticeKind, RefusalClass};
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::internal::PayerMandate;
 use reckoner_sdk::proto::Payment;
-use reckoner_shard::books::action::PayerAction;
-use reckoner_shard::books::cash::payment::{Notice, NoticeKind, RefusalClass};
 
 use super::books_wire::{needed, payer_in};
-use crate::base::error::ApiError;
-use crate::base::internal::PayerMandate;
-use crate::routing::context::Context;
-use crate::routing::{books, payer_search};
 
 /// Declines those of the planned debits, which puts them in the exception queue.
 pub async fn decline_duplicates(context: &Arc<Context>, debits: &[Payment]) -> Result<(), ApiError> {

@@ -2,37 +2,32 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::peers::payment_pages;
+use reckoner_cluster::routing::books;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::invoice_numbers::add_to_refusal;
+use reckoner_cluster::routing::shard_client::{self, Freshness};
+use reckoner_core::base::id::{AccountId, NAME_BYTES_MAX};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::placement::slot_of;
+use reckoner_ledger::action::PayerAction;
+use reckoner_ledger::cash::instrument::{BankAccount, Means};
+use reckoner_ledger::cash::payment::{Dispute, Notice, NoticeKind, RefusalClass, Route};
+use reckoner_ledger::cash::reference::Reference;
+use reckoner_ledger::payer;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::payments::Payments;
 use reckoner_sdk::proto::*;
-use reckoner_shard::base::id::{AccountId, NAME_BYTES_MAX};
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::books::action::PayerAction;
-use reckoner_shard::books::cash::instrument::{BankAccount, Means};
-use reckoner_shard::books::cash::payment::{Dispute, Notice, NoticeKind, RefusalClass, Route};
-use reckoner_shard::books::cash::reference::Reference;
-use reckoner_shard::books::payer;
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::receivables::books_query::PayerBooks;
-use reckoner_shard::placement::slot_of;
 use tonic::{Request, Response, Status};
 
-use super::bank_files;
 use super::books_wire::{needed, number_payer, optional, own_books_out, payer_in, payer_out};
-use super::checkouts;
 use super::cited_numbers::with_bill_ids;
-use super::reconcile;
-use super::settlement;
-use super::statements;
-use super::work;
+use super::{bank_files, checkouts, reconcile, settlement, statements, work};
+use crate::access::caller::{self, Caller};
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::caller::{self, Caller};
-use crate::peers::payment_pages;
-use crate::routing::books;
-use crate::routing::context::Context;
-use crate::routing::invoice_numbers::add_to_refusal;
-use crate::routing::shard_client::{self, Freshness};
 
 /// Items that one request may name.
 const ITEMS_MAX: usize = 100;
@@ -136,7 +131,7 @@ impl Payments for PaymentsService {
 
         // What is refused for its form must not reach the log: it may be the number of a card.
         let means = means_in(&own)?;
-        let latest = reckoner_shard::books::day::Day::of(caller::now(&self.0)).plus(1);
+        let latest = reckoner_ledger::day::Day::of(caller::now(&self.0)).plus(1);
         means.check(latest).map_err(ApiError::invalid)?;
         if Route::of(&means) == Route::Provider && self.0.provider.is_none() {
             let next = "set `stripe_key_file` or `payment_provider` on every node (a node with a test clock has its own sandbox)";

@@ -3,26 +3,26 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::background::receivables::provider_book::{self, change_tables};
+use reckoner_cluster::metadata::commerce::{BankFileRow, CommerceChange};
+use reckoner_cluster::peers::calls;
+use reckoner_cluster::routing::books::{self, BooksChange};
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::Timestamp;
+use reckoner_integrations::bank::order_text;
+use reckoner_integrations::bank::pain::{self, BankOrder, FileKind};
+use reckoner_ledger::action::{PayerAction, SlotAction};
+use reckoner_ledger::cash::instrument::{BankAccount, Means};
+use reckoner_ledger::cash::payment::{Direction, Payment, Route};
+use reckoner_ledger::cash::reference::Reference;
+use reckoner_ledger::day::Day;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::workers;
 use reckoner_sdk::proto::{ReconcileReply, ReconcileRequest};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::books::action::{PayerAction, SlotAction};
-use reckoner_shard::books::cash::instrument::{BankAccount, Means};
-use reckoner_shard::books::cash::payment::{Direction, Payment, Route};
-use reckoner_shard::books::cash::reference::Reference;
-use reckoner_shard::books::day::Day;
 use reckoner_shard::machine::command::Done;
 
-use crate::bank::order_text;
-use crate::bank::pain::{self, BankOrder, FileKind};
-use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::drive::receivables::provider_book::{self, change_tables};
-use crate::gate::caller;
-use crate::peers::calls;
-use crate::routing::books::{self, BooksChange};
-use crate::routing::context::Context;
-use crate::tables::commerce::{BankFileRow, CommerceChange};
+use crate::access::caller;
 
 /// Problems of bank files that are answered.
 const PROBLEMS_MAX: usize = 100;

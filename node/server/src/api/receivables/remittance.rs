@@ -5,21 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::base::internal::PayerMandate;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::payer_search::{self, PayersByKey, name_key, respelled_key};
+use reckoner_core::base::id::{AccountId, NAME_BYTES_MAX};
+use reckoner_core::base::money::Money;
+use reckoner_integrations::bank::camt::StatementEntry;
+use reckoner_ledger::bank::bank_entry::BankEntry;
+use reckoner_ledger::cash::payment::Route;
+use reckoner_ledger::ledger::{ItemKey, PaymentId, total};
+use reckoner_rating::body::bill::bill_number;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::internal::PayerMandate;
 use reckoner_sdk::proto::{ListPayersRequest, Opening, Payment};
-use reckoner_shard::base::id::{AccountId, NAME_BYTES_MAX};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::body::bill::bill_number;
-use reckoner_shard::books::bank::bank_entry::BankEntry;
-use reckoner_shard::books::cash::payment::Route;
-use reckoner_shard::books::ledger::{ItemKey, PaymentId, total};
 
 use super::books_wire::payer_in;
 use super::cited_numbers::CitedNumbers;
-use crate::bank::camt::StatementEntry;
-use crate::base::error::ApiError;
-use crate::routing::context::Context;
-use crate::routing::payer_search::{self, PayersByKey, name_key, respelled_key};
 
 /// Names that are tried for one text.
 const READINGS_MAX: usize = 200;
@@ -293,8 +293,9 @@ pub async fn payers_named(context: &Arc<Context>, entries: &[StatementEntry]) ->
 
 #[cfg(test)]
 mod tests {
+    use reckoner_integrations::bank::order_text;
+
     use super::*;
-    use crate::bank::order_text;
 
     fn payers_of(names: &[&str]) -> PayersByKey {
         let mut payers = PayersByKey::new();

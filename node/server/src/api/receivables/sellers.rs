@@ -3,27 +3,27 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_cluster::peers::blobs;
+use reckoner_cluster::peers::feed::{self, EventFilter};
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::invoice_numbers::{BillMention, InvoiceNumbers};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::{Period, Timestamp};
+use reckoner_ledger::day::Day;
+use reckoner_ledger::notify::event::{Event, EventKind, SaleChange};
+use reckoner_rating::body::bill::bill_number;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::sellers::Sellers;
 use reckoner_sdk::proto::{
     Agreement, ListAgreementsReply, ListAgreementsRequest, ListSalesReply, ListSalesRequest, Sale,
 };
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::{Period, Timestamp};
-use reckoner_shard::billing::body::bill::bill_number;
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::notify::event::{Event, EventKind, SaleChange};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::{Blobs as _, SlotData};
 use tonic::{Request, Response, Status};
 
 use super::books_wire::{PAGE_ROWS, first_slot, optional, slots_from, token_after};
+use crate::access::caller;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::caller;
-use crate::peers::blobs;
-use crate::peers::feed::{self, EventFilter};
-use crate::routing::context::Context;
-use crate::routing::invoice_numbers::{BillMention, InvoiceNumbers};
 
 /// A page ends with the slot that takes it past so many reads of a feed.
 const READS_MAX: usize = 256;

@@ -2,18 +2,17 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::peers::feed::{self, EventFilter};
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::time::{SECOND, Timestamp};
+use reckoner_core::placement::slot_of;
+use reckoner_ledger::cash::settlement::{Settlement, SettlementMethod};
+use reckoner_ledger::ledger::ItemKey;
+use reckoner_ledger::notify::event::Event;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{SettlementReply, SettlementRequest};
-use reckoner_shard::base::time::{SECOND, Timestamp};
-use reckoner_shard::books::cash::settlement::{Settlement, SettlementMethod};
-use reckoner_shard::books::ledger::ItemKey;
-use reckoner_shard::books::notify::event::Event;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::receivables::books_query::PayerBooks;
-use reckoner_shard::placement::slot_of;
-
-use crate::base::error::ApiError;
-use crate::peers::feed::{self, EventFilter};
-use crate::routing::context::Context;
 
 pub async fn reply(
     context: &Arc<Context>,

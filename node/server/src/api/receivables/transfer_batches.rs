@@ -4,14 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use reckoner_shard::base::refusal::Refusal;
-use reckoner_shard::books::action::{BankTransfer, PayerAction, SlotAction};
-use reckoner_shard::books::day::Day;
+use reckoner_cluster::routing::books::{self, BooksChange};
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_ledger::action::{BankTransfer, PayerAction, SlotAction};
+use reckoner_ledger::day::Day;
+use reckoner_runtime::error::ApiError;
 use reckoner_shard::machine::command::Done;
-
-use crate::base::error::ApiError;
-use crate::routing::books::{self, BooksChange};
-use crate::routing::context::Context;
 
 /// Like [`books::change_all`], for changes with the dates of their bank statement entries. A batch that is refused is
 /// halved until the refusal is that of one transfer.

@@ -4,20 +4,28 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_cluster::metadata::commerce::{CommerceState, EndpointStatus};
+use reckoner_cluster::metadata::numbering::PAUSED;
+use reckoner_cluster::peers::{calls, payment_pages};
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::invoice_numbers::{BillMention, InvoiceNumbers};
+use reckoner_core::base::id::{AccountId, Slot};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::{CycleId, HOUR, Timestamp};
+use reckoner_integrations::bank::span::{self, KnownSpan};
+use reckoner_ledger::bank::bank_entry::EntryStage;
+use reckoner_ledger::cash::payment::{Direction, PaymentState};
+use reckoner_ledger::day::Day;
+use reckoner_ledger::ledger::PaymentId;
+use reckoner_ledger::notify::mail::MAIL_LANE;
+use reckoner_ledger::payer::{PackedPayer, Payer, Queue};
+use reckoner_ledger::storage::page::{PageId, RECENT_DAYS};
+use reckoner_ledger::storage::payer_table::PayerKey;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::workers;
 use reckoner_sdk::proto::{
     ListOpeningsReply, ListPaymentsReply, ListPaymentsRequest, ListWorkReply, Opening, Payment, Role, Task,
 };
-use reckoner_shard::base::id::{AccountId, Slot};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
-use reckoner_shard::books::bank::bank_entry::EntryStage;
-use reckoner_shard::books::cash::payment::{Direction, PaymentState};
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::ledger::PaymentId;
-use reckoner_shard::books::notify::mail::MAIL_LANE;
-use reckoner_shard::books::payer::{PackedPayer, Payer, Queue};
-use reckoner_shard::books::storage::page::{PageId, RECENT_DAYS};
-use reckoner_shard::books::storage::payer_table::PayerKey;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::SlotData;
 
@@ -25,17 +33,9 @@ use super::books_wire::{
     PAGE_ROWS, covered_bills, debit_out, first_slot, means_out, number_payments, optional, payment_out, slots_from,
     token_after,
 };
+use crate::access::caller::{self, Caller};
 use crate::api::admin::warnings;
 use crate::api::invoicing::numbers;
-use crate::bank::span::{self, KnownSpan};
-use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::gate::caller::{self, Caller};
-use crate::peers::{calls, payment_pages};
-use crate::routing::context::Context;
-use crate::routing::invoice_numbers::{BillMention, InvoiceNumbers};
-use crate::tables::commerce::{CommerceState, EndpointStatus};
-use crate::tables::numbering::PAUSED;
 
 /// An endpoint that has failed for so long is no longer being restarted or deployed.
 const LATE_AFTER: i64 = HOUR;
@@ -413,8 +413,9 @@ fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Op
 
 #[cfg(test)]
 mod tests {
+    use reckoner_cluster::metadata::commerce::BankFileRow;
+
     use super::*;
-    use crate::tables::commerce::BankFileRow;
 
     #[test]
     fn a_file_that_broke_off_is_work_until_it_is_complete() {

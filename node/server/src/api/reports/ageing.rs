@@ -4,19 +4,19 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::{AccountId, Currency, Slot};
+use reckoner_core::base::money::Money;
+use reckoner_core::parties::payment_terms::CLEAR;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::ledger::Item;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{
     AgeBand, AgeingPartReply, AgeingPartRequest, AgeingReport, AgeingRequest, CurrencyAgeing, Debtor,
 };
-use reckoner_shard::base::id::{AccountId, Currency, Slot};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::payment_terms::CLEAR;
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::ledger::Item;
 use reckoner_shard::machine::receivables::open_items::OpenLedger;
 
 use super::slots::{LEDGER_PART_CUSTOMERS, SlotScan, amount, keep_first};
-use crate::base::error::ApiError;
-use crate::routing::context::Context;
 
 /// Each band's name, and its last day past the due date.
 const BANDS: [(&str, i32); 5] = [("current", 0), ("1-30", 30), ("31-60", 60), ("61-90", 90), ("over 90", i32::MAX)];

@@ -3,25 +3,24 @@
 use std::sync::Arc;
 
 use prost::Message as _;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::time::CycleId;
+use reckoner_rating::body::bill::bill_number;
+use reckoner_rating::body::codec;
+use reckoner_rating::invoicing::kind::Kind;
+use reckoner_render::wire::SHADOW;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::customers::CycleState;
 use reckoner_sdk::proto::{Bill, BillsPartReply, BillsPartRequest, CustomerBills};
-use reckoner_sdk::wire::bills::SHADOW;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::bill_number;
-use reckoner_shard::billing::body::codec;
-use reckoner_shard::billing::invoicing::kind::Kind;
-use reckoner_shard::machine::pages::issued_month::ReaderMemory;
-use reckoner_shard::machine::pages::issued_month::{IssuedMonth, MonthPages};
+use reckoner_shard::machine::pages::issued_month::{IssuedMonth, MonthPages, ReaderMemory};
 use reckoner_shard::machine::record::customer::Customer;
 use reckoner_shard::machine::state::Blobs;
 
 use super::slots::SlotScan;
+use crate::access::caller::Caller;
 use crate::api::invoicing::issued;
 use crate::api::metering::counters;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::caller::Caller;
-use crate::routing::context::Context;
 
 /// Customers of one part: some 6 MB of small bills.
 const PART_CUSTOMERS: usize = 2_000;

@@ -7,26 +7,26 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures::{StreamExt as _, stream};
+use reckoner_cluster::replica::commitments;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::Refusal;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::base::wide::Rounding;
+use reckoner_rating::standing::burn_down::BurnDown;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::commitments::Commitments;
 use reckoner_sdk::proto::{
     CommitmentBurnDown, CommitmentFailure, CommitmentsPartReply, CommitmentsPartRequest, ListAllCommitmentsReply,
     ListAllCommitmentsRequest, ListCommitmentsReply, ListCommitmentsRequest,
 };
-use reckoner_shard::base::id::{AccountId, Currency};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::Refusal;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::base::wide::Rounding;
-use reckoner_shard::billing::standing::burn_down::BurnDown;
 use reckoner_shard::machine::query::View;
 use tonic::{Request, Response, Status};
 
 use super::slots::{CUSTOMERS_AT_ONCE, LEDGER_PART_CUSTOMERS, SlotScan, all_parts, keep_first};
+use crate::access::caller;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::caller;
-use crate::replica::commitments;
-use crate::routing::context::Context;
 
 /// Commitments of a page, by default and at most.
 const PAGE_COMMITMENTS: (u32, u32) = (100, 10_000);

@@ -1,15 +1,15 @@
 //! Estimates one customer's bills in the order in which a close issues them.
 
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::BillBody;
-use reckoner_shard::billing::invoicing::kind::Kind;
+use reckoner_cluster::replica::billing::{self, FoldScope};
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::CycleId;
+use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::invoicing::kind::Kind;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::workers;
 
 use super::slots::SlotScan;
 use crate::api::invoicing::issued;
-use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::replica::billing::{self, FoldScope};
 
 /// The bills that `cycle` gets when the cycle `closed` is closed. The estimate of a correction assumes that it is
 /// issued now, but a close issues it after its own bills, which may use up a credit.

@@ -5,26 +5,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::{StreamExt as _, stream};
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::CatalogueDocument;
 use reckoner_files::effect::{Proposal, as_of, effect_rows};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::customers::CycleState;
 use reckoner_sdk::proto::{EffectPartRequest, EffectRow, EffectSummary};
-use reckoner_shard::base::hash::Hash;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::invoicing::batch_rater::BatchRater;
 use reckoner_shard::machine::invoicing::forecast::Forecaster;
 use reckoner_shard::machine::pages::issued_month::{IssuedMonth, MonthPages};
 use reckoner_shard::machine::record::customer::Customer;
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::CatalogueDocument;
 
 use super::effect_totals::add_customer;
 use super::slots::{CUSTOMER_PATIENCE, CUSTOMERS_AT_ONCE, SlotScan, top_in};
 use crate::api::invoicing::overview::{effect_on, failed_effect, proposal_in};
 use crate::api::invoicing::papers::offload;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::routing::context::Context;
 
 /// Customers of one part: about a second of work.
 const PART_CUSTOMERS: usize = 8_000;

@@ -2,9 +2,9 @@
 
 use std::cmp::Reverse;
 
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
 use reckoner_sdk::proto::{CurrencyEffect, EffectRow, EffectSummary};
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::Money;
 
 use super::slots::{amount, entry_of, keep_first};
 

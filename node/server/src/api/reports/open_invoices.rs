@@ -6,20 +6,20 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::{AccountId, Currency, Slot};
+use reckoner_core::base::time::CycleId;
+use reckoner_ledger::day::Day;
+use reckoner_ledger::ledger::{Item, ItemKey};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{
     ListOpenInvoicesReply, ListOpenInvoicesRequest, OpenInvoice, OpenInvoicesPartReply, OpenInvoicesPartRequest,
 };
-use reckoner_shard::base::id::{AccountId, Currency, Slot};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::ledger::{Item, ItemKey};
 use reckoner_shard::machine::pages::issued_month::MonthPages;
 
 use super::slots::{LEDGER_PART_CUSTOMERS, SlotScan, keep_first};
 use crate::api::receivables::books_wire::optional;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::routing::context::Context;
 
 /// Invoices of a page, by default and at most.
 const PAGE_INVOICES: (u32, u32) = (100, 10_000);

@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::money::print_scaled;
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::usage::ids::producer_hash;
+use reckoner_core::usage::series::SeriesKey;
 use reckoner_files::usage::FILE_PRODUCER_PREFIX;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{self, FilesPartReply, FilesPartRequest, TotalsPartReply, TotalsPartRequest};
-use reckoner_shard::base::money::print_scaled;
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::machine::metering::producer_history::RestatedSeries;
-use reckoner_shard::usage::ids::producer_hash;
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_shard::machine::metering::producers::history::RestatedSeries;
 
 use super::slots::{LEDGER_PART_CUSTOMERS, SlotScan};
-use crate::base::error::ApiError;
-use crate::gate::caller::Caller;
-use crate::routing::context::Context;
+use crate::access::caller::Caller;
 
 /// Customers of one part: some 10 MB if each has a few series with daily totals.
 const TOTALS_PART_CUSTOMERS: usize = 5_000;

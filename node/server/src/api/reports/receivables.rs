@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
 use reckoner_sdk::proto::rpc::receivables::Receivables;
 use reckoner_sdk::proto::*;
 use tonic::{Request, Response, Status};
 
 use super::slots::all_parts;
 use super::{ageing, open_invoices, revenue};
-use crate::gate::caller;
-use crate::routing::context::Context;
+use crate::access::caller;
 
 /// The service of receivables and revenue.
 pub struct ReceivablesService(pub Arc<Context>);

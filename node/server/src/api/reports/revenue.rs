@@ -4,22 +4,22 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use reckoner_cluster::background::receivables::revenue::RevenueReader;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::{Money, SCALE};
+use reckoner_core::base::time::CycleId;
+use reckoner_core::base::wide::{Rounding, multiply_divide, power_of_ten};
+use reckoner_ledger::revenue::{RevenueRow, RevenueSums};
+use reckoner_rating::usage::attribute::in_steps;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{
     CurrencyRevenue, MonthRevenue, RevenuePartReply, RevenuePartRequest, RevenueReport, RevenueRequest, ServiceRevenue,
 };
-use reckoner_shard::base::id::Currency;
-use reckoner_shard::base::money::{Money, SCALE};
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::base::wide::{Rounding, multiply_divide, power_of_ten};
-use reckoner_shard::billing::rating::attribute::in_steps;
-use reckoner_shard::books::revenue::{RevenueRow, RevenueSums};
 use tokio::time::Instant;
 
 use super::slots::{LEDGER_PART_CUSTOMERS, SlotScan, amount};
 use crate::api::receivables::books_wire::optional;
-use crate::base::error::ApiError;
-use crate::drive::receivables::revenue::RevenueReader;
-use crate::routing::context::Context;
 
 /// Months of a report, by default and at most.
 const MONTHS: (u32, u32) = (12, 120);

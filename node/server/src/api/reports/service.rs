@@ -7,24 +7,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::shard_client;
+use reckoner_core::placement::SLOTS;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::client::{Client, ReportParts};
 use reckoner_sdk::proto::rpc::reports::Reports;
 use reckoner_sdk::proto::{
     BillsPartReply, BillsPartRequest, CycleSummary, EffectPartRequest, EffectSummary, FilesPartReply, FilesPartRequest,
     SummaryPartRequest, SummaryRequest, TotalEffectRequest, TotalsPartReply, TotalsPartRequest,
 };
-use reckoner_shard::placement::SLOTS;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::slots::top_in;
 use super::{bills_part, effect_part, effect_totals, producer_history, summary_part, summary_totals};
+use crate::access::caller;
 use crate::api::invoicing::overview::proposal_in;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::caller;
-use crate::routing::context::Context;
-use crate::routing::shard_client;
 
 /// Parts that are computed at once, each in another shard.
 const PARTS_AT_ONCE: usize = 4;

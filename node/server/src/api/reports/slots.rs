@@ -5,25 +5,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_cluster::replica::actor::Read;
+use reckoner_cluster::routing::context::Context;
+use reckoner_cluster::routing::shard_client::{self, Freshness};
+use reckoner_cluster::store::bills::BillStore as _;
+use reckoner_core::base::id::Slot;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::content::ContentId;
+use reckoner_core::placement::SLOTS;
+use reckoner_rating::invoicing::cycle::newest_counting;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::workers;
 use reckoner_sdk::client::{Client, ReportParts};
 use reckoner_sdk::customers::CycleState;
 use reckoner_sdk::proto::SlotInterval;
-use reckoner_shard::base::id::Slot;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::invoicing::cycle::newest_counting;
-use reckoner_shard::machine::invoicing::contents::ContentId;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::record::customer::Customer;
 use reckoner_shard::machine::state::SlotData;
-use reckoner_shard::placement::SLOTS;
-
-use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::replica::actor::Read;
-use crate::routing::context::Context;
-use crate::routing::shard_client::{self, Freshness};
-use crate::store::bills::BillStore as _;
 
 /// Payers in a list, by default and at most.
 const TOP: (u32, u32) = (10, 100);

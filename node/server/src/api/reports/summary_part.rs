@@ -4,14 +4,15 @@
 use std::sync::Arc;
 
 use futures::{StreamExt as _, stream};
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::CycleId;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::customers::CycleState;
 use reckoner_sdk::proto::{CycleSummary, SummaryPartRequest};
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::invoicing::batch_rater::BatchRater;
 use reckoner_shard::machine::invoicing::forecast::Forecaster;
-use reckoner_shard::machine::pages::issued_month::ReaderMemory;
-use reckoner_shard::machine::pages::issued_month::{IssuedMonth, MonthPages};
+use reckoner_shard::machine::pages::issued_month::{IssuedMonth, MonthPages, ReaderMemory};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::record::customer::Customer;
 use reckoner_shard::machine::state::Blobs;
@@ -20,8 +21,6 @@ use super::slots::{CUSTOMER_PATIENCE, CUSTOMERS_AT_ONCE, SlotScan, top_in};
 use super::summary_totals::{CustomerTotals, IssuedAmount, SummaryTotals};
 use crate::api::invoicing::issued;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::routing::context::Context;
 
 /// Customers of one part: under a second of work.
 const PART_CUSTOMERS: usize = 8_000;

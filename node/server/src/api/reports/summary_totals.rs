@@ -3,13 +3,13 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use reckoner_core::base::id::{AccountId, Currency};
+use reckoner_core::base::money::Money;
+use reckoner_core::base::time::CycleId;
+use reckoner_rating::body::bill::{BillBody, LineKind, bill_number};
+use reckoner_rating::invoicing::kind::Kind;
 use reckoner_sdk::customers::CycleState;
 use reckoner_sdk::proto::{CurrencySummary, CycleSummary, OverviewRow, ServiceSummary};
-use reckoner_shard::base::id::{AccountId, Currency};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::body::bill::{BillBody, LineKind, bill_number};
-use reckoner_shard::billing::invoicing::kind::Kind;
 
 use super::slots::{amount, entry_of, keep_first};
 

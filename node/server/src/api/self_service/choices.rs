@@ -3,25 +3,25 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::time::{DAY, Timestamp};
+use reckoner_core::parties::party::BillToDocument;
+use reckoner_core::pricing::catalogue::{Catalogue, Plan, PlanFee, Sku};
+use reckoner_core::pricing::rate::Tier;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{
     ListSubscriptionsRequest, OfferPrice, PlanChoice, PlanChoiceFee, PostalAddress, PriceTier, SelfServiceChoices,
     SellerOffer, SubscriptionSummary,
 };
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::party::BillToDocument;
-use reckoner_shard::base::time::{DAY, Timestamp};
-use reckoner_shard::contract::agreement::Agreements;
 use reckoner_shard::machine::query::View;
-use reckoner_shard::pricing::catalogue::{Catalogue, Plan, PlanFee, Sku};
-use reckoner_shard::pricing::rate::Tier;
+use reckoner_terms::clauses::agreement::Agreements;
 use serde::Serialize;
 
 use super::permission::Permission;
+use crate::access::caller::{self, Caller};
 use crate::api::customers::{amendment, subscriptions, texts};
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::gate::caller::{self, Caller};
-use crate::routing::context::Context;
 
 const OFFER_PRICES_MAX: usize = 100;
 

@@ -1,9 +1,9 @@
 //! The kinds of change that a link can allow.
 
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::Role;
 
-use crate::base::error::ApiError;
-use crate::gate::caller::Caller;
+use crate::access::caller::Caller;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Permission {

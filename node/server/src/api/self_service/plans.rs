@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::money::Money;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{ChoosePlanRequest, SubscriptionReply, SubscriptionRequest, SubscriptionSummary};
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::{Reason, Refusal};
 
 use super::choices::Storefront;
 use super::permission::Permission;
+use crate::access::caller::Caller;
 use crate::api::customers::{subscriptions, texts};
-use crate::base::error::ApiError;
-use crate::gate::caller::Caller;
-use crate::routing::context::Context;
 
 /// The id that a sign-up also gives to a subscription.
 const MAIN_SUBSCRIPTION: &str = "main";

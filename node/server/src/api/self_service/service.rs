@@ -2,25 +2,25 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::money::Money;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::self_service::SelfService;
 use reckoner_sdk::proto::{
     AcceptOfferRequest, BuyCreditsRequest, ChoosePlanRequest, CreateSessionRequest, CustomerSession, GrantReply,
     ListChoicesRequest, SelfServiceChoices, SelfServiceReply, SetAddressRequest, SubscriptionReply,
     UpdateProfileRequest,
 };
-use reckoner_shard::base::money::Money;
-use reckoner_shard::contract::changes::request::ChangeRequest;
-use reckoner_shard::contract::grant_request::GrantRequest;
+use reckoner_terms::changes::grant_request::GrantRequest;
+use reckoner_terms::changes::request::ChangeRequest;
 use tonic::{Request, Response, Status};
 
 use super::choices::Storefront;
 use super::permission::Permission;
 use super::{plans, sessions};
+use crate::access::caller::{self, Caller};
 use crate::api::customers::grants::{AmendmentsService, id_in};
 use crate::api::customers::profiles::ProfilesService;
-use crate::base::error::ApiError;
-use crate::gate::caller::{self, Caller};
-use crate::routing::context::Context;
 
 /// Keeps a customer from using up the id of one of the operator's own top-ups.
 const TOP_UP_PREFIX: &str = "self-";

@@ -2,16 +2,16 @@
 
 use std::net::SocketAddr;
 
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::time::{MINUTE, Timestamp};
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::session_link::SessionLink;
 use reckoner_sdk::proto::{CreateSessionRequest, CustomerSession};
-use reckoner_shard::base::time::{MINUTE, Timestamp};
 
 use super::permission::Permission;
+use crate::access::caller::{self, Caller};
 use crate::api::admin::access::check_linkable;
 use crate::api::metering::records::links;
-use crate::base::error::ApiError;
-use crate::base::session_link::SessionLink;
-use crate::gate::caller::{self, Caller};
-use crate::routing::context::Context;
 
 const MINUTES_DEFAULT: u32 = 60;
 const MINUTES_MAX: u32 = 24 * 60;

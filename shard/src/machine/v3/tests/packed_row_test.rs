@@ -1,12 +1,12 @@
 //! The compressed rows of machine version 3.
 
 use prost::Message as _;
+use reckoner_core::base::hash::hex;
 
-use crate::base::hash::hex;
 use crate::machine::encoding::wire_state;
 use crate::machine::record::customer_test::after_a_month;
 use crate::machine::state::RootRow;
-use crate::machine::tests::test_shard::account;
+use crate::machine::tests::support::test_shard::account;
 use crate::machine::v3::derived_hashes;
 use crate::machine::v3::packed_row::{compress, row_to_wire};
 

@@ -1,19 +1,19 @@
 //! Enrolment, the close by slot and the pages of plain customers.
 
 use prost::Message as _;
+use reckoner_core::account::directory::ALWAYS;
+use reckoner_core::account::document::Close;
+use reckoner_core::base::refusal::Reason;
+use reckoner_core::usage::segment_writer::HeadMode;
+use reckoner_terms::document::ContractDocument;
 
-use crate::account::directory::ALWAYS;
-use crate::account::document::Close;
-use crate::base::refusal::Reason;
-use crate::contract::document::ContractDocument;
 use crate::machine::command::*;
 use crate::machine::encoding::wire_pages;
 use crate::machine::invoicing::due::DueStep;
 use crate::machine::record::standings::CloseStage;
-use crate::machine::tests::test_node::*;
-use crate::machine::tests::test_shard::*;
+use crate::machine::tests::support::test_node::*;
+use crate::machine::tests::support::test_shard::*;
 use crate::machine::v3::plain_close::{GENERAL_CUT_MAX, PLAIN_CUT_MAX};
-use crate::usage::segment_writer::HeadMode;
 
 #[test]
 fn plain_bills_are_booked_without_books_until_a_step_is_due() {
@@ -220,7 +220,7 @@ fn an_automatic_close_makes_only_imported_customers_plain() {
     node.shard.ok(Command::Enrol(Enrolment { close: Close::Automatic, ..enrolment(&[(&names[0], 1)], None) }));
     let document =
         format!(r#"{{"kind":"Hierarchy","customer":"{}","catalogue":"c","cycles":{{"first":"2024-09"}}}}"#, names[1]);
-    let document: crate::account::document::HierarchyDocument = serde_json::from_str(&document).unwrap();
+    let document: reckoner_core::account::document::HierarchyDocument = serde_json::from_str(&document).unwrap();
     node.shard.ok(Command::PutHierarchy { document: document.canonical(), job: String::new() });
     names.iter().for_each(|name| node.change_contract(name, cycle("2024-09"), &standard("", FEE)).unwrap());
 

@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::billing::v1::plain_bill::injected_bug;
+use reckoner_core::placement::slot_of;
+use reckoner_core::usage::segment_writer::HeadMode;
+use reckoner_core::usage::series::SeriesKey;
+
 use crate::machine::command::Command;
 use crate::machine::invoicing::history::HistoryPage;
 use crate::machine::query::View;
-use crate::machine::tests::test_node::*;
-use crate::machine::tests::test_shard::*;
+use crate::machine::tests::support::test_node::*;
+use crate::machine::tests::support::test_shard::*;
 use crate::machine::v3::plain_fold::{DoubleFold, PlainFold, PlainWriters};
-use crate::placement::slot_of;
-use crate::usage::segment_writer::HeadMode;
-use crate::usage::series::SeriesKey;
+use crate::machine::v3::v1::injected_bug;
 
 #[test]
 fn a_bug_in_either_way_is_found_by_the_drawn_bills() {

@@ -2,9 +2,9 @@
 
 use std::cmp::Reverse;
 
-use reckoner_shard::contract::coverage::Coverage;
-use reckoner_shard::contract::terms::Contract;
-use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_terms::clauses::coverage::Coverage;
+use reckoner_terms::contract::Contract;
 use serde_json::{Value, json};
 
 use crate::model::draft::{Draft, TrueUp, granularity, in_scope};

@@ -7,16 +7,16 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::money::{Quantity, SCALE};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::Timestamp;
+use reckoner_core::pricing::catalogue::Meter;
+use reckoner_core::pricing::document::record::SIZE;
+use reckoner_core::usage::series::SeriesKey;
 use reckoner_files::archive::Row;
-use reckoner_shard::base::hash::Hash;
-use reckoner_shard::base::money::{Quantity, SCALE};
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::billing::body::bill::{BillBody, CounterValue, Item, Source};
-use reckoner_shard::billing::invoicing::cycle::BillingRun;
-use reckoner_shard::pricing::catalogue::Meter;
-use reckoner_shard::pricing::document_record::SIZE;
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_rating::body::bill::{BillBody, CounterValue, Item, Source};
+use reckoner_rating::invoicing::cycle::BillingRun;
 
 use super::meters::Meters;
 use super::totals::{Sum, Sums};

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::id::{AccountId, Currency, MeterId, SkuId};
+use reckoner_core::base::money::{Money, Quantity};
+use reckoner_core::base::time::{CycleId, SECOND, Timestamp};
+use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::document::CatalogueDocument;
+use reckoner_core::usage::series::SeriesKey;
 use reckoner_files::archive::Row;
-use reckoner_shard::base::id::{AccountId, Currency, MeterId, SkuId};
-use reckoner_shard::base::money::{Money, Quantity};
-use reckoner_shard::base::time::{CycleId, SECOND, Timestamp};
-use reckoner_shard::billing::body::bill::{BillBody, CatalogueVersion, CounterValue, Difference, Item};
-use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::usage::series::SeriesKey;
+use reckoner_rating::body::bill::{BillBody, CatalogueVersion, CounterValue, Difference, Item};
 
 use super::bill_rows::{BillRows, Cutoff};
 use super::meters::Meters;

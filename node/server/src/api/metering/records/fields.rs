@@ -3,14 +3,13 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use reckoner_core::base::money::{SCALE, print_scaled, without_exponent};
+use reckoner_core::base::time::Timestamp;
 use reckoner_files::archive::Row;
 use reckoner_intake::cloud_events::Data;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::ListRecordsRequest;
-use reckoner_shard::base::money::{SCALE, print_scaled, without_exponent};
-use reckoner_shard::base::time::Timestamp;
 use serde_json::value::RawValue;
-
-use crate::base::error::ApiError;
 
 /// The names that one request groups by.
 const NAMES_MAX: usize = 8;

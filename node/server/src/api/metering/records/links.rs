@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use reckoner_cluster::background::archive;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::Role;
-use reckoner_shard::base::refusal::{Reason, Refusal};
 
-use crate::base::error::ApiError;
-use crate::drive::archive;
-use crate::gate::caller::Caller;
-use crate::gate::rates::Rate;
-use crate::routing::context::Context;
+use crate::access::caller::Caller;
+use crate::access::rates::Rate;
 
 /// The name in a link's `allow`.
 pub(in crate::api) const PERMISSION: &str = "records";

@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::hash::Hash;
-use reckoner_shard::base::time::CycleId;
+use reckoner_cluster::peers::blobs;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::hash::Hash;
+use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::catalogue::{Catalogue, Meter};
+use reckoner_runtime::error::ApiError;
 use reckoner_shard::machine::query::View;
-use reckoner_shard::pricing::catalogue::{Catalogue, Meter};
-
-use crate::base::error::ApiError;
-use crate::peers::blobs;
-use crate::routing::context::Context;
 
 /// Catalogue versions, in the order in which they are searched for a meter.
 pub(super) struct Meters(pub Vec<Arc<Catalogue>>);

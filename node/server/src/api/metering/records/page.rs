@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::{ControlFlow, Range};
 
+use reckoner_core::base::money::{SCALE, print_scaled};
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, Timestamp};
 use reckoner_files::archive::{Cursor, Row, Scan};
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::error::Error;
 use reckoner_sdk::proto::ArchivedRecord;
 use reckoner_sdk::wire::usage::attributes;
-use reckoner_shard::base::money::{SCALE, print_scaled};
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{CycleId, Timestamp};
 
 use super::bill_rows::BillRows;
 use super::fields::Filter;
 use super::meters::Meters;
 use super::totals::Totals;
-use crate::base::error::ApiError;
 
 /// What the first page has fixed for all later ones.
 pub(super) struct PageToken {

@@ -3,19 +3,25 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use reckoner_cluster::background::archive;
+use reckoner_cluster::peers::history;
+use reckoner_cluster::replica::billing;
+use reckoner_cluster::routing::context::Context;
+use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::calendar::Calendar;
+use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::placement::slot_of;
 use reckoner_files::archive::{Archive, Scan, Selection};
+use reckoner_rating::body::bill::{BillBody, bill_number};
+use reckoner_rating::invoicing::cycle::Status as CycleStatus;
+use reckoner_rating::invoicing::kind::Kind;
+use reckoner_runtime::error::ApiError;
+use reckoner_runtime::workers;
 use reckoner_sdk::proto::rpc::records::Records;
 use reckoner_sdk::proto::{ListRecordsReply, ListRecordsRequest, RecordsAvailability, RecordsAvailabilityRequest};
-use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::calendar::Calendar;
-use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::body::bill::{BillBody, bill_number};
-use reckoner_shard::billing::invoicing::cycle::Status as CycleStatus;
-use reckoner_shard::billing::invoicing::kind::Kind;
 use reckoner_shard::machine::query::{Resolution, UsageLine, View};
-use reckoner_shard::placement::slot_of;
 use tonic::{Request, Response, Status};
 
 use super::bill_rows::{BillRows, Cutoff, describe_line};
@@ -25,16 +31,10 @@ use super::links::{self, Quotas};
 use super::meters::Meters;
 use super::page::{Page, PageToken, read_error};
 use super::totals::{Sum, Sums, Totals, sentence};
+use crate::access::caller;
 use crate::api::invoicing::issued::{self, IssuedBillRow};
 use crate::api::metering::counters::with_lines;
 use crate::api::wire;
-use crate::base::error::ApiError;
-use crate::base::workers;
-use crate::drive::archive;
-use crate::gate::caller;
-use crate::peers::history;
-use crate::replica::billing;
-use crate::routing::context::Context;
 
 const ALL_TIMES: Range<Timestamp> = Timestamp(i64::MIN)..Timestamp(i64::MAX);
 

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use reckoner_core::base::money::{SCALE, parse_scaled, print_scaled};
+use reckoner_core::pricing::document::Aggregation;
 use reckoner_files::archive::Row;
+use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::{RecordGroup, RecordTotal};
 use reckoner_sdk::wording::count;
-use reckoner_shard::base::money::{SCALE, parse_scaled, print_scaled};
-use reckoner_shard::pricing::document::Aggregation;
 
 use super::fields::text_of;
 use super::meters::Meters;
-use crate::base::error::ApiError;
 
 /// The groups of one reply.
 const GROUPS_MAX: usize = 10_000;

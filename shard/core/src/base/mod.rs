@@ -1,0 +1,23 @@
+//! What everything else is made of: ids, exact numbers, time, refusals. Nothing here knows of billing.
+
+pub mod calendar;
+pub mod formats;
+pub mod hash;
+pub mod id;
+pub mod ladder_span;
+pub mod money;
+pub mod packed;
+pub mod problem;
+pub mod protobuf;
+pub mod refusal;
+pub mod rules;
+pub(crate) mod schema;
+pub mod sorted_map;
+pub mod spelling;
+pub mod text;
+pub mod time;
+pub mod wide;
+pub mod work;
+#[doc(hidden)]
+pub mod work_counts;
+pub mod zigzag;

@@ -1,4 +1,0 @@
-//! Rating rules of machine versions 1 to 3. They are frozen: bills of those versions must verify for good.
-
-pub(super) mod floors;
-pub(super) mod grants;

@@ -1,6 +1,0 @@
-//! Tests that follow a payer through many steps, and the test payer they share.
-
-mod histories_test;
-mod mistakes_test;
-mod stories_test;
-pub(super) mod test_payer;

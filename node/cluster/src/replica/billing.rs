@@ -134,26 +134,6 @@ pub async fn source(
     Ok(source)
 }
 
-/// The bills that are to be made before those of a cycle, in their order: a correction that is being made now, closes,
-/// and behind the next one what came late for cycles that were closed before.
-fn to_come(cycles: &Cycles, cycle: CycleId) -> Vec<CycleId> {
-    let first = cycles.closing().unwrap_or(cycles.open);
-    let corrected = cycles.run.as_ref().filter(|run| run.kind() == Kind::Correction).map(|run| run.cycle);
-    let is_due = |late: &Late| late.due && cycles.closing().is_none();
-    let (mut order, mut rest): (Vec<_>, Vec<_>) = cycles
-        .late
-        .iter()
-        .filter(|(own, _)| **own < first && Some(**own) != corrected)
-        .partition(|(_, late)| is_due(late));
-    let closes = std::iter::successors(Some(first), |cycle| Some(cycle.next())).take_while(|own| *own < cycle);
-    let mut order: Vec<CycleId> = corrected.into_iter().chain(order.drain(..).map(|(own, _)| *own)).collect();
-    for close in closes {
-        order.push(close);
-        order.extend(rest.drain(..).map(|(own, _)| *own));
-    }
-    order
-}
-
 /// What the bills that are made before those of a cycle will post, with the cycles that they are of.
 pub async fn expected(
     resources: &Arc<Resources>,
@@ -180,7 +160,7 @@ pub(crate) async fn expected_with(
     outstanding: &UnbilledUsage,
 ) -> Result<Vec<ExpectedPostings>, Refusal> {
     let (mut expected, cycles) = (Vec::<ExpectedPostings>::new(), view.cycles(root)?);
-    let mut queue = VecDeque::from(to_come(&cycles, cycle));
+    let mut queue = VecDeque::from(cycles.pending_before(cycle));
     let late = cycles.late.keys().copied().filter(|_| outstanding.has_late);
     for earlier in late.chain(outstanding.held.times().map(|time| cycles.calendar.cycle_at(time))) {
         if earlier < cycle && !queue.contains(&earlier) {

@@ -5,7 +5,7 @@ use reckoner_core::base::id::{AccountId, Currency};
 use reckoner_core::base::refusal::Reason;
 use reckoner_core::base::time::{CycleId, Timestamp};
 
-use super::cycle::{BillHash, CutRequest, CycleBills, Cycles, Inputs, Posting, Status, bill_hash};
+use super::cycle::{BillHash, CutRequest, CycleBills, Cycles, Inputs, Late, Posting, Status, bill_hash};
 
 fn cycle(name: &str) -> CycleId {
     name.parse().unwrap()
@@ -95,4 +95,13 @@ fn a_cycle_goes_its_way_once_and_every_step_may_be_repeated() {
     assert_eq!((second[0].number, second[0].previous), (2, first[1].hash));
     assert_eq!((first[0].number, first[0].previous), (1, [0; 32]));
     assert_eq!(bill_hash(&second[0]), second[0].hash);
+}
+
+#[test]
+fn due_corrections_draw_before_the_next_close_and_other_late_usage_after_it() {
+    let mut cycles = Cycles::new(cycle("2024-09"));
+    cycles.late.insert(cycle("2024-07"), Late { records: 1, due: true });
+    cycles.late.insert(cycle("2024-08"), Late { records: 1, due: false });
+    assert_eq!(cycles.pending_before(cycle("2024-09")), [cycle("2024-07")]);
+    assert_eq!(cycles.pending_before(cycle("2024-11")), ["2024-07", "2024-09", "2024-08", "2024-10"].map(cycle));
 }

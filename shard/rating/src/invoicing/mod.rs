@@ -12,6 +12,7 @@ mod finished_balances;
 pub mod history;
 pub mod kind;
 pub mod one_off;
+mod pending;
 pub(crate) mod purchase_rounding;
 mod requests;
 pub mod run_documents;

@@ -20,7 +20,7 @@ use reckoner_sdk::proto::{
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
-use super::slots::top_in;
+use super::slots::{scan_shards, top_in};
 use super::{bills_part, effect_part, effect_totals, producer_history, summary_part, summary_totals};
 use crate::access::caller;
 use crate::api::invoicing::overview::proposal_in;
@@ -42,16 +42,16 @@ impl ReportsService {
         parts: impl Fn(&Client, Range<u16>) -> ReportParts<T>,
         add: impl Fn(&mut T, T) + Send + 'static,
     ) -> Result<BoxStream<T>, ApiError> {
-        let (map, client) = (shard_client::map(&self.0)?, self.0.client.with_deadline(PART_PATIENCE));
-        let ranges = map.shards().into_iter().flat_map(|shard| map.slots_of(shard));
-        let of_shards: Vec<ReportParts<T>> = ranges.map(|own| parts(&client, own.first..own.last + 1)).collect();
-        let sums =
-            stream::iter(of_shards).flatten_unordered(PARTS_AT_ONCE).scan(Some(T::default()), move |sum, part| {
+        let client = self.0.client.with_deadline(PART_PATIENCE);
+        let sums = scan_shards(&self.0, PARTS_AT_ONCE, |slots| parts(&client, slots))?.scan(
+            Some(T::default()),
+            move |sum, part| {
                 ready(sum.take().map(|mut so_far| {
                     add(&mut so_far, part.map_err(ApiError::of_client)?);
                     Ok(sum.insert(so_far).clone())
                 }))
-            });
+            },
+        );
         Ok(sums.boxed())
     }
 }

@@ -130,15 +130,24 @@ impl SlotScan {
     }
 }
 
-/// The parts of a report for all slots.
+/// The parts of a report for all slots, as they arrive. Each shard computes one at a time.
+pub fn scan_shards<T: Send + 'static>(
+    context: &Context,
+    shards_at_once: usize,
+    parts: impl Fn(Range<u16>) -> ReportParts<T>,
+) -> Result<ReportParts<T>, ApiError> {
+    let map = shard_client::map(context)?;
+    let ranges = map.shards().into_iter().flat_map(|shard| map.slots_of(shard));
+    let of_shards = Vec::from_iter(ranges.map(|range| parts(range.first..range.last + 1)));
+    Ok(stream::iter(of_shards).flatten_unordered(shards_at_once).boxed())
+}
+
 pub async fn all_parts<T: Send + 'static>(
     context: &Context,
     parts: impl Fn(&Client, Range<u16>) -> ReportParts<T>,
 ) -> Result<Vec<T>, ApiError> {
-    let map = shard_client::map(context)?;
-    let ranges = map.shards().into_iter().flat_map(|shard| map.slots_of(shard));
-    let of_shards: Vec<ReportParts<T>> = ranges.map(|own| parts(&context.client, own.first..own.last + 1)).collect();
-    stream::iter(of_shards).flatten_unordered(PARTS_AT_ONCE).boxed().try_collect().await.map_err(ApiError::of_client)
+    let parts = scan_shards(context, PARTS_AT_ONCE, |slots| parts(&context.client, slots))?;
+    parts.try_collect().await.map_err(ApiError::of_client)
 }
 
 /// How many payers a list has.

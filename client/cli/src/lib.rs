@@ -43,6 +43,7 @@ mod advice;
 mod compare;
 mod connect;
 mod convert;
+mod next_step;
 pub mod output;
 mod replay;
 mod table;
@@ -341,6 +342,9 @@ async fn dispatch(command: Command, globals: &Globals) -> Exit {
     };
     result.unwrap_or_else(|error| {
         out.error(&error);
+        if let Error::Refused { next_step: Some(step), .. } = error {
+            out.next(&next_step::commands([step]));
+        }
         if error.outcome_unknown() && !is_status {
             out.say("if the command makes a change, that change may have been applied");
         }

@@ -74,9 +74,10 @@ pub async fn check(
     });
     if !missing.is_empty() {
         let detail = format!(
-            "this export adds usage and lacks totals that producer '{producer}' stated earlier, so usage that has moved \
-             would count twice; nothing was restated. It lacks {}. Add a row for each, with 0 if its usage has moved \
-             and with its total if not. If the export is only a part and nothing has moved, use --partial",
+            "this export adds usage and lacks totals that producer '{producer}' stated earlier, so usage that has \
+             moved would count twice; nothing was restated. It lacks {}. Add a row for each, with 0 if its usage has \
+             moved and with its total if not. If the export is only a part and nothing has moved, mark it as \
+             `partial`",
             listed(missing)
         );
         return Err(Refusal::new(Reason::ProducerMismatch, detail).into());
@@ -84,7 +85,7 @@ pub async fn check(
     if !kept.is_empty() {
         let detail = format!(
             "this export (as of {as_of}) adds usage, but is not new enough to lower {}, so usage that has moved would \
-             count twice; nothing was restated. Push the newest export, or give this one a later time with --as-of",
+             count twice; nothing was restated. Push the newest export, or give this one a later `as_of` time",
             listed(kept)
         );
         return Err(Refusal::new(Reason::VersionConflict, detail).into());

@@ -79,7 +79,7 @@ impl TotalList {
         let with_usage = self.totals.iter().filter(|own| counted(own) != 0).map(|own| own.start);
         match stated {
             Some(at) if !is_possible(&at) => {
-                Err(Error::invalid(format!("the export's time, {at}, lies in the future; check --as-of")))
+                Err(Error::invalid(format!("the export's time, {at}, lies in the future; check `as_of`")))
             }
             _ => Ok(stated.or(with_usage.filter(is_possible).max()).unwrap_or_default()),
         }

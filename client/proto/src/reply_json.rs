@@ -29,7 +29,7 @@ as_json! {
     DebitDetails: street postcode town country previous_file is_other_account mandate;
     Instrument: name kind state iban holder mandate signed address;
     Hold: name by reason until;
-    Task: kind customer payer subject detail invoice_number;
+    Task: kind customer payer subject detail invoice_number next_steps;
     ReconcileReply: read taken_in problems held;
     ImportStatementReply: known entries;
     BankEntry: id day amount currency text state placed;

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use serde::Deserialize;
 use serde::de::IntoDeserializer;
@@ -26,6 +27,8 @@ pub const META_LEADER_NODE: &str = "leader_node";
 pub const META_LEADER_ADDRESS: &str = "leader_address";
 /// ErrorInfo metadata key of a redirect: epoch of the shard map.
 pub const META_MAP_EPOCH: &str = "map_epoch";
+/// ErrorInfo metadata key of a rejection: the name of its next step.
+pub const META_NEXT_STEP: &str = "next_step";
 
 /// Why a call did not do what was asked.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -37,6 +40,8 @@ pub enum Error {
         code: String,
         /// What, why with values, what next.
         detail: String,
+        /// The operation that resolves it, if there is one.
+        next_step: Option<NextStep>,
     },
     /// Nobody could do it now; the same call may succeed later.
     #[error("{message}")]
@@ -62,6 +67,11 @@ impl Error {
     /// A call or an answer that makes no sense.
     pub fn invalid(message: impl Into<String>) -> Error {
         Error::Invalid { message: message.into() }
+    }
+
+    /// A rejection without a next step.
+    pub fn refused(code: String, detail: String) -> Error {
+        Error::Refused { code, detail, next_step: None }
     }
 
     /// Nobody answered; nothing has taken effect.
@@ -105,7 +115,8 @@ impl Error {
             // A reason of the domain decides, whatever the code: one that does not heal is the same at the next try.
             let is_final = reason.map_or(!transient(status.code()), |reason| !reason.heals());
             if redirect.is_none() && is_final {
-                return Error::Refused { code: info.reason.clone(), detail: status.message().to_owned() };
+                let next_step = info.metadata.get(META_NEXT_STEP).and_then(|name| NextStep::named(name));
+                return Error::Refused { code: info.reason.clone(), detail: status.message().to_owned(), next_step };
             }
             // A server that names a reason has decided: only its own UNAVAILABLE leaves the outcome open.
             let unknown = redirect.is_none() && !heals;
@@ -122,7 +133,7 @@ impl Error {
     /// Reads a failure inside a stream.
     pub fn from_failure(failure: proto::Failure) -> Error {
         if !failure.retryable {
-            return Error::Refused { code: failure.reason, detail: failure.message };
+            return Error::refused(failure.reason, failure.message);
         }
         let retry_after = (failure.retry_after_ms > 0).then(|| Duration::from_millis(failure.retry_after_ms.into()));
         let decided = failure.redirect.is_some() || reason_of(&failure.reason).is_some_and(Reason::heals);
@@ -133,7 +144,7 @@ impl Error {
 
 impl From<Refusal> for Error {
     fn from(refusal: Refusal) -> Error {
-        Error::Refused { code: refusal.reason.code(), detail: refusal.detail }
+        Error::Refused { code: refusal.reason.code(), detail: refusal.detail, next_step: refusal.next_step }
     }
 }
 

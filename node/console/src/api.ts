@@ -1,4 +1,5 @@
 // Calls of /v1 by the names that the OpenAPI file gives them, and the token that they carry.
+import { withNextStep } from "./next-step";
 import type { components, operations } from "./openapi";
 
 export type Schemas = components["schemas"];
@@ -79,7 +80,8 @@ export function unanswered(): never {
 
 export async function problemOf(response: Response) {
   const said = await response.json().catch(() => ({}));
-  return new Problem(said.detail ?? `the node returned HTTP status ${response.status}`, response.status, said.reason);
+  const detail = said.detail ?? `the node returned HTTP status ${response.status}`;
+  return new Problem(withNextStep(detail, said.next_step?.name), response.status, said.reason);
 }
 
 async function respond(operation: Operation, fields?: Fields, text?: string, signal?: AbortSignal, etag?: string) {

@@ -7,8 +7,8 @@ use std::time::Duration;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_raft::error::Error;
 use reckoner_sdk::error::{
-    Error as ClientError, META_LEADER_ADDRESS, META_LEADER_NODE, META_MAP_EPOCH, META_SHARD, NOT_LEADER, WRONG_SHARD,
-    reason_of,
+    Error as ClientError, META_LEADER_ADDRESS, META_LEADER_NODE, META_MAP_EPOCH, META_NEXT_STEP, META_SHARD,
+    NOT_LEADER, WRONG_SHARD, reason_of,
 };
 use reckoner_sdk::proto::{self, ERROR_DOMAIN, Failure, Redirect};
 use tonic::{Code, Status};
@@ -91,8 +91,8 @@ impl ApiError {
     /// What the client library says, where this node is the client.
     pub fn of_client(error: ClientError) -> ApiError {
         match error {
-            ClientError::Refused { code, detail } => match reason_of(&code) {
-                Some(reason) => Refusal::new(reason, detail).into(),
+            ClientError::Refused { code, detail, next_step } => match reason_of(&code) {
+                Some(reason) => Refusal { reason, detail, next_step }.into(),
                 None => ApiError::unavailable(format!("{code}: {detail}")),
             },
             ClientError::Invalid { message } => ApiError::Invalid { message },
@@ -150,8 +150,10 @@ impl ApiError {
 
     /// As the end of a call.
     pub fn status(self) -> Status {
+        let next_step = if let ApiError::Refused(refusal) = &self { refusal.next_step } else { None };
         let told = ErrorReply::of(self);
-        let metadata = told.redirect.as_ref().map(metadata).unwrap_or_default();
+        let mut metadata = told.redirect.as_ref().map(metadata).unwrap_or_default();
+        metadata.extend(next_step.map(|step| (META_NEXT_STEP.to_owned(), step.name())));
         let mut details = ErrorDetails::with_error_info(told.reason, ERROR_DOMAIN, metadata);
         if let Some(after) = told.retry_after {
             details.set_retry_info(Some(after));

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use reckoner_core::base::id::AccountId;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::rules::{Feature, supports};
 use reckoner_core::parties::payment_terms::{FreeMoney, PaymentTerms};
 
@@ -52,6 +53,26 @@ pub enum Task<'p> {
 }
 
 impl Task<'_> {
+    /// The operations that can resolve it.
+    pub fn next_steps(&self) -> &'static [NextStep] {
+        use NextStep::*;
+        match self {
+            Task::UnclearPayment(payment) if payment.is_unshown() => &[MatchBankEntry, UndoBankMatch],
+            Task::UnclearPayment(_) | Task::UnshownReturn(_) => &[ReportPayment],
+            Task::MerchantFailure(payment) if payment.route == Route::Bank => &[AddPaymentMethod],
+            Task::MerchantFailure(_) => &[CollectPayment],
+            Task::LostCredit(_) => &[UpholdItem],
+            Task::ProviderRefund(_) => &[CreditBill, WriteOff, UpholdItem],
+            Task::Contested(_) => &[UpholdItem, WriteOff],
+            Task::Uncollected(_) => &[CollectPayment, WriteOff],
+            Task::Step(_, true) => &[WriteOff],
+            Task::Provider(_) | Task::Dispute(_) | Task::LostItem(..) | Task::LostPurchase(..) | Task::Terms("") => &[],
+            Task::Step(_, false) | Task::Terms(_) => &[SetPayerTerms],
+            Task::Payout => &[AddPaymentMethod, RefundCash],
+            Task::Payback => &[RefundCash],
+        }
+    }
+
     /// Its kind, its subject, and what to do.
     pub fn words(&self, payer: &AccountId) -> (&'static str, String, String) {
         let of_payment = |kind, own: &Payment, what: &str| {
@@ -68,25 +89,23 @@ impl Task<'_> {
                 "has not been sent; check the node's log, and the setting `stripe_key_file` or `payment_provider`",
             ),
             Task::UnclearPayment(own) if own.is_unshown() => {
-                let what = "is not on any bank statement; match its bank entry with 'bank place --payment'. If that \
-                            entry was already booked separately, run 'bank place --undo' first";
+                let what = "is not on any bank statement; match its bank entry to it. If that entry was already booked \
+                     separately, undo that match first";
                 of_payment("unclear_payment", own, what)
             }
             Task::UnclearPayment(own) if own.route == Route::Bank => of_payment(
                 "unclear_payment",
                 own,
-                "is not on any bank statement; import the statement, or record the outcome with 'payments report'",
+                "is not on any bank statement; import the statement, or report the outcome",
             ),
             Task::UnclearPayment(own) => of_payment(
                 "unclear_payment",
                 own,
-                "has no result from the provider; ask the provider for the outcome, then record it with 'payments \
-                 report'",
+                "has no result from the provider; ask the provider for the outcome, then report it",
             ),
             Task::UnshownReturn(own) => {
                 let what = "was reported as returned, but no bank statement shows the return; import the statement \
-                            that shows the return, or withdraw the report with 'payments report --outcome \
-                            not_returned'";
+                            that shows the return, or report the outcome `not_returned`";
                 of_payment("unclear_payment", own, what)
             }
             Task::Dispute(own) => {
@@ -108,7 +127,7 @@ impl Task<'_> {
                 let code = payment.failure.as_ref().map_or("", |(_, code)| code);
                 let next = match payment.route {
                     Route::Bank => "give the mandate an id that no other payer has, and add it again",
-                    _ => "correct your account at the payment provider or the card's token, then run 'payments pay'",
+                    _ => "correct your account at the payment provider or the card's token, then collect it again",
                 };
                 let what =
                     format!("failed for a reason on your side ({code}), so the payer is not dunned for it; {next}");
@@ -135,7 +154,7 @@ impl Task<'_> {
             }
             Task::LostCredit(item) => {
                 let next = "enter the lost payment or credit note again. If you have already entered it again and it \
-                            was applied to another bill, run 'payers uphold' to confirm that this amount is owed";
+                            was applied to another bill, uphold the item to confirm that this amount is owed";
                 let amount = item.rest.in_currency(item.currency);
                 (
                     "reconcile",
@@ -148,8 +167,8 @@ impl Task<'_> {
             }
             Task::ProviderRefund(item) => {
                 let detail = format!(
-                    "{} was refunded at the payment provider without a credit note; issue one with 'bills refund', or \
-                     run 'payers write-off', or run 'payers uphold' to collect the amount again",
+                    "{} was refunded at the payment provider without a credit note; issue one, write the amount off, \
+                     or uphold it to collect it again",
                     item.rest.in_currency(item.currency)
                 );
                 ("provider_refund", item.key.name(payer), detail)
@@ -161,29 +180,27 @@ impl Task<'_> {
                     ""
                 };
                 let detail = format!(
-                    "the payer disputes this item; confirm that it is owed with 'payers uphold', or write it off with \
-                     'payers write-off'{refund}"
+                    "the payer disputes this item; uphold it to confirm that it is owed, or write it off{refund}"
                 );
                 ("contested", item.name(payer), detail)
             }
             Task::Uncollected(item) => {
                 let detail = "collection failed, and automatic retries are used up or cannot succeed; collect the item \
-                              with 'payments pay', or write it off with 'payers write-off'";
+                     by hand, or write it off";
                 ("uncollected", item.name(payer), detail.to_owned())
             }
             Task::Step(step, false) => (
                 "step",
                 (*step).to_owned(),
                 format!(
-                    "the payer is due for a dunning level that must be applied manually; apply it with 'payers set \
-                     --step {step}'"
+                    "the payer is due for a dunning level that must be applied manually; set the payer's `step` to \
+                     `{step}`"
                 ),
             ),
             Task::Step(step, true) => (
                 "step",
                 (*step).to_owned(),
-                "the payer has reached the last dunning level; write off the debt with 'payers write-off', or put the \
-                 payer on hold"
+                "the payer has reached the last dunning level; write off the debt, or put the payer on hold"
                     .to_owned(),
             ),
             Task::Terms("") => (
@@ -196,18 +213,17 @@ impl Task<'_> {
             Task::Terms(name) => (
                 "terms",
                 (*name).to_owned(),
-                "the payer's collection policy is missing from the catalogue; choose another policy with 'payers set \
-                 --terms'"
+                "the payer's collection policy is missing from the catalogue; set the payer's `terms` to another policy"
                     .to_owned(),
             ),
             Task::Payout => {
-                let detail = "a payout has failed, or the seller has no payment method for it; add one with 'instruments add', \
-                              and after a failure send the payout again with 'payments pay-back'";
+                let detail = "a payout has failed, or the seller has no payment method for it; add one, and after a \
+                     failure send the payout again";
                 ("payout", String::new(), detail.to_owned())
             }
             Task::Payback => {
                 let detail = "unapplied cash could not be refunded; check the payer's bank account and disputes, then \
-                              use 'payments pay-back'";
+                     refund it again";
                 ("payback", String::new(), detail.to_owned())
             }
         }

@@ -143,8 +143,8 @@ pub enum FoldError {
     )]
     StageOrder { stated: String, supported: String, replacement: String },
     #[error(
-        "a correction takes back usage that has a credit note; run 'bills issue' with --credit-notes same if the note \
-         was for that usage, for a bill of {same}, or with --credit-notes separate, for a bill of {separate}"
+        "a correction takes back usage that has a credit note; issue the bills with `credit_notes` set to `same` if \
+         the note was for that usage, for a bill of {same}, or to `separate`, for a bill of {separate}"
     )]
     CreditedUsage { same: String, separate: String },
     #[error("{0}")]

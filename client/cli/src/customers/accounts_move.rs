@@ -113,7 +113,7 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
     let reply = wait(&client, &job, Duration::from_secs(globals.timeout)).await?;
     let refusal = reply.steps.iter().find_map(|step| step.refusal.as_ref());
     if let Some(refusal) = refusal {
-        return Err(Error::Refused { code: refusal.reason.clone(), detail: refusal.detail.clone() });
+        return Err(Error::refused(refusal.reason.clone(), refusal.detail.clone()));
     }
     moved.applied = reply.state == "done";
     show(&moved, out);

@@ -165,7 +165,7 @@ impl ImportReport {
         match outcome {
             Ok(true) => self.changed += 1,
             Ok(false) => self.same += 1,
-            Err(Error::Refused { code, detail }) => refuse(code, detail),
+            Err(Error::Refused { code, detail, .. }) => refuse(code, detail),
             Err(Error::Invalid { message }) => refuse(Reason::InvalidValue.code(), message),
             Err(error @ Error::Unavailable { .. }) => return Err(error),
         }

@@ -152,7 +152,7 @@ impl Client {
             match (verdict.kind(), verdict.refusal) {
                 (_, None) => Ok(()),
                 (VerdictKind::Retry, Some(refusal)) => Err(Error::unavailable(refusal.detail)),
-                (_, Some(refusal)) => Err(Error::Refused { code: refusal.reason, detail: refusal.detail }),
+                (_, Some(refusal)) => Err(Error::refused(refusal.reason, refusal.detail)),
             }
         })
     }

@@ -154,11 +154,7 @@ async fn check_left_behind(context: &Arc<Context>, document: &CatalogueDocument)
     let missing = document.not_for.iter().filter(|root| !customers.contains(*root));
     let problem = |root: &AccountId| {
         let message = format!("'{root}' is not a customer of catalogue '{}'", document.name);
-        unknown(
-            "not_for",
-            message,
-            "in `not_for`, list only customers that use this catalogue, as shown by 'accounts list'",
-        )
+        unknown("not_for", message, "in `not_for`, list only customers that use this catalogue")
     };
     Ok(missing.take(PROBLEMS_MAX).map(problem).collect())
 }

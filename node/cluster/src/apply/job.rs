@@ -334,8 +334,7 @@ async fn check_transfer(context: &Arc<Context>, transfer: &AccountTransferDocume
         None => format!("account '{}' does not belong to any customer at {}", transfer.account, transfer.at),
     };
     let help = format!(
-        "run 'reckoner accounts show {}' to find the customer that owns the account on the date of the move, then \
-         move the account from that customer",
+        "find the customer that owns account '{}' on the date of the move, then move the account from that customer",
         transfer.account
     );
     Ok(vec![unknown("from", message, &help)])

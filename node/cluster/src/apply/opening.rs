@@ -95,7 +95,7 @@ pub async fn open(context: &Arc<Context>, request: OpenJobRequest) -> Result<(),
             draft.could_stop_halfway() && !may_be_partial && context.injected_bug != Some(InjectedBug::HoldsKept);
         match check(context, &mut job, &draft, is_rehearsed).await? {
             Err((_, refusal)) if refusal.reason == Reason::PreconditionFailed => return Err(refusal.into()),
-            Err((at, Refusal { reason, detail })) => {
+            Err((at, Refusal { reason, detail, .. })) => {
                 let step = &mut job.steps[at];
                 (step.state, step.refusal, step.detail) = (StepState::Refused as i32, reason.number().into(), detail);
                 job.done = at as u32;
@@ -111,7 +111,7 @@ pub async fn open(context: &Arc<Context>, request: OpenJobRequest) -> Result<(),
     let job = OpenJob { job: Some(job) };
     let command = if reopens && ticket.is_some() { Command::ReopenJob(job) } else { Command::OpenJob(job) };
     let outcome = context.meta.propose(command).await.map_err(|error| ApiError::of_group(error, 0, map.epoch))?;
-    Reason::from_number(outcome.refusal as u8).map_or(Ok(()), |reason| Err(Refusal::new(reason, outcome.detail).into()))
+    Ok(outcome.check()?)
 }
 
 /// Returns the warnings and corrections that a job with these documents would have, or its rejection.

@@ -39,7 +39,7 @@ pub fn apply(change: &PriceChange, history: &mut CatalogueHistory, is_recorded: 
             Err(_) if day == cycle.start() && history.usage.is_some_and(|usage| usage.latest_billing_day == 1) => {
                 return apply(&by_cycle, history, is_recorded);
             }
-            Err(Refusal { reason, detail }) => {
+            Err(Refusal { reason, detail, .. }) => {
                 let next = if day == cycle.start() { cycle } else { cycle.next() };
                 let detail = format!("{detail}. To start the price with a billing cycle, set `from` to {next}");
                 return Err(Refusal::new(reason, detail));

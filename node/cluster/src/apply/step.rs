@@ -210,9 +210,7 @@ async fn register(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Resul
     let epoch = context.meta.state().epoch();
     let outcome = context.meta.propose(meta::Command::Register(register)).await;
     let outcome = outcome.map_err(|error| ApiError::of_group(error, 0, epoch))?;
-    if let Some(reason) = Reason::from_number(outcome.refusal as u8) {
-        return Err(Refusal::new(reason, outcome.detail).into());
-    }
+    outcome.check()?;
     let same = if outcome.unchanged { ", unchanged" } else { "" };
     Ok(format!("version {}{same}", outcome.version))
 }

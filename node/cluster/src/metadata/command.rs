@@ -3,6 +3,8 @@
 
 use bytes::Bytes;
 use prost::Message as _;
+use reckoner_core::base::next_step::NextStep;
+use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::numbering::register::Reservations;
 
 use super::access_rows::{AccessChange, AccessTables};
@@ -540,6 +542,15 @@ pub struct Outcome {
     /// The invoice numbers that were reserved.
     #[prost(message, optional, tag = "7")]
     pub numbers: Option<Reservations>,
+    #[prost(string, optional, tag = "8")]
+    pub next_step: Option<String>,
+}
+
+impl Outcome {
+    pub fn check(&self) -> Result<(), Refusal> {
+        let Some(reason) = Reason::from_number(self.refusal as u8) else { return Ok(()) };
+        Err(Refusal::new(reason, &self.detail).with_next_step(self.next_step.as_deref().and_then(NextStep::named)))
+    }
 }
 
 /// The bytes of an entry.

@@ -221,7 +221,7 @@ impl CommerceState {
         let (Some(other), Some(own)) = (spans.iter().find(|span| !ours.contains(span.iban())), ours.first()) else {
             return Ok(());
         };
-        let next = "if both accounts are yours, import the statement with --new-account";
+        let next = "if both accounts are yours, import the statement with `new_account`";
         let detail =
             format!("the statement is for bank account {}, but the account on record is {own}; {next}", other.iban());
         Err(Refusal::new(Reason::InvalidValue, detail))

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 
 use super::command::{
@@ -157,8 +158,8 @@ impl MetaState {
         let is_from = first <= last && last < SLOTS && (first..=last).all(|slot| now[slot as usize] == from);
         if !is_from || from == to || !self.has_shard(to) {
             return Err(conflict(format!(
-                "slots {first} to {last} cannot move from shard {from} to shard {to}; the \
-                slots must all belong to the source shard, and the target must be a different, existing shard"
+                "slots {first} to {last} cannot move from shard {from} to shard {to}; the slots must all belong to the \
+                 source shard, and the target must be a different, existing shard"
             )));
         }
         // Planned for a request that another one has taken the place of since.
@@ -273,8 +274,9 @@ pub fn layout(state: &MetaState, change: LayoutChange) -> Result<SetLayout, Refu
         true => Ok(()),
         false => Err(Refusal::new(
             Reason::NotFound,
-            format!("there is no shard {shard}; run 'cluster shards list' to see the shards"),
-        )),
+            format!("there is no shard {shard}; the cluster's status lists the shards"),
+        )
+        .with_next_step(NextStep::ShowCluster)),
     };
 
     // The request edits the desired owner of each slot, so it builds on changes that are still under way.

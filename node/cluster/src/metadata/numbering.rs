@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use prost::Message as _;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::sorted_map::SortedMap;
 use reckoner_core::parties::numbering::NumberPattern;
@@ -11,7 +12,7 @@ use reckoner_shard::machine::numbering::register::{Reservation, Reservations};
 
 /// Why no numbers are reserved after a restore or a recovery.
 pub const PAUSED: &str = "invoice numbering is paused, because the cluster was restored or recovered and may not know \
-                          all numbers that were issued; state the last one with 'numbers resume --last NUMBER'";
+                          all numbers that were issued; resume numbering, and state the last number";
 
 /// Begins the reason why bills wait if the metadata group does not take their reservation.
 pub const UNRESERVED: &str = "invoice numbers cannot be reserved";
@@ -103,7 +104,7 @@ impl NumberingState {
     /// Reserves numbers. A repeated key gets its first answer whatever it asks for, and an outdated key gets none.
     pub(super) fn reserve(&mut self, mut requests: Reservations, is_paused: bool) -> Result<Reservations, Refusal> {
         if is_paused {
-            return Err(Refusal::new(Reason::VersionConflict, PAUSED));
+            return Err(Refusal::new(Reason::VersionConflict, PAUSED).with_next_step(NextStep::ResumeNumbering));
         }
         requests.slots.retain_mut(|request| {
             if let Some(latest) = self.latest.get(&request.slot).filter(|own| own.sequence >= request.sequence) {
@@ -125,14 +126,14 @@ impl NumberingState {
         if !is_paused {
             let is_reached =
                 |own: &SeriesRow| self.series.iter().any(|row| row.counts(&own.pattern) && row.next >= own.next);
-            let detail = "invoice numbering is not paused, and skipping numbers would leave a gap; run 'numbers list' to \
-                          see where each series stands";
+            let detail = "invoice numbering is not paused, and skipping numbers would leave a gap; check where each \
+                 series stands";
             return resume
                 .series
                 .iter()
                 .all(is_reached)
                 .then_some(())
-                .ok_or_else(|| Refusal::new(Reason::VersionConflict, detail));
+                .ok_or_else(|| Refusal::new(Reason::VersionConflict, detail).with_next_step(NextStep::ListNumbers));
         }
         for SeriesRow { pattern, first, next } in &resume.series {
             let series = SeriesRow::find_or_add(&mut self.series, pattern, *first);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message as _;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 
 use super::access::AccessState;
@@ -120,6 +121,7 @@ impl MetaState {
         Ok(result.unwrap_or_else(|refusal| Outcome {
             refusal: u32::from(refusal.reason.number()),
             detail: refusal.detail,
+            next_step: refusal.next_step.map(NextStep::name),
             ..Outcome::default()
         }))
     }
@@ -295,8 +297,9 @@ impl MetaState {
         let not_found = || {
             Refusal::new(
                 Reason::NotFound,
-                format!("there is no node {}; run 'cluster nodes list' to see the nodes", set.node),
+                format!("there is no node {}; the cluster's status lists the nodes", set.node),
             )
+            .with_next_step(NextStep::ShowCluster)
         };
         let row = self.tables.nodes.iter_mut().find(|node| node.id == set.node).ok_or_else(not_found)?;
         if row.state == set.state {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::content::ContentId;
 use reckoner_ledger::storage::page::{PageId, StoredPayments};
@@ -33,8 +34,8 @@ pub async fn read(
         let Some(hash) = data.books.pages.get(&id) else { continue };
         let missing = |why| {
             let detail =
-                format!("archived payments from before {} cannot be read: {why}; check 'cluster status'", id.0);
-            Refusal::new(Reason::ResourceExhausted, detail)
+                format!("archived payments from before {} cannot be read: {why}; check the cluster's status", id.0);
+            Refusal::new(Reason::ResourceExhausted, detail).with_next_step(NextStep::ShowCluster)
         };
         let content = ContentId { cycle: id.0.start().cycle(), slot: data.slot, hash: *hash };
         let page = HistoryPage::read(&contents::read(resources, content).await.map_err(missing)?)?;

@@ -191,10 +191,11 @@ pub(crate) fn holder(context: &Context, shard: ShardId, turn: usize) -> Option<S
 
 /// What another node says is no, or leaves open.
 fn refused_by(address: &str, status: &Status) -> ApiError {
-    if let reckoner_sdk::error::Error::Refused { code, detail } = reckoner_sdk::error::Error::from_status(status)
+    if let reckoner_sdk::error::Error::Refused { code, detail, next_step } =
+        reckoner_sdk::error::Error::from_status(status)
         && let Some(reason) = reckoner_sdk::error::reason_of(&code)
     {
-        return Refusal::new(reason, detail).into();
+        return Refusal { reason, detail, next_step }.into();
     }
     ApiError::Unknown { message: format!("{address}: {}", status.message()) }
 }

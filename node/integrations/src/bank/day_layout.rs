@@ -108,7 +108,7 @@ impl<'s> DayLayout<'s> {
             (overlap, true) if is_further || overlap.is_none() => beside(last.0),
             (_, true) => Err(format!(
                 "{name} may duplicate entries that are already imported; if all entries in this bank statement are \
-                 new, import it with --further"
+                 new, import it as a `further` statement"
             )),
             (Some((start, known)), false) if !is_further || known.contains(&false) => laid(start, known),
             (None, false) if self.leads(own.closing, first.1) => beside(first.0 - own.turnover),

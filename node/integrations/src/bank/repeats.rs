@@ -36,7 +36,7 @@ pub fn sort_out(file: &mut StatementFile, known: &[KnownSpan], is_further: bool)
     let other =
         if known.iter().any(|other| is_equal_but_for_id(own, other)) { "a different ID" } else { "different entries" };
     let next = "if this file is another copy of the imported bank statement, skip it; if it is an additional \
-        statement for the same day, import it with --further";
+        statement for the same day, import it as a `further` statement";
     Err(format!("{} was already imported with {other}; {next}", own.name()))
 }
 
@@ -56,7 +56,7 @@ pub fn check_dates(all: &[KnownSpan], count: usize) -> Result<(), String> {
         return Ok(());
     };
     let next = "if the bank has resent the same statement with different dates, skip it; if the statement is new, \
-        import the missing earlier statements first, or import it with --further";
+        import the missing earlier statements first, or import it as a `further` statement";
     Err(format!("{} may be a duplicate of {}; {next}", own.name(), other.name()))
 }
 

@@ -211,8 +211,7 @@ impl Gate {
             }
             (Proof::Secret, None) => (CallerKind::Secret, self.of_secret.clone()),
             (Proof::None, None) => {
-                let next = "send the header 'authorization: Bearer TOKEN'; an administrator can create a token \
-                     in the console, or with 'reckoner token create'";
+                let next = "send the header 'authorization: Bearer TOKEN'; an administrator can create a token";
                 return Err(ApiError::unauthenticated(format!("the request has no token; {next}")));
             }
         };

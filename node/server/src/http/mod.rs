@@ -2,7 +2,6 @@
 //! service; only usage and streams of changes have code of their own. [`router::answer`] is the place to begin.
 
 mod accept;
-mod advice;
 mod authorizations;
 mod aws_marketplace;
 mod aws_request;
@@ -13,6 +12,7 @@ pub mod console;
 mod events;
 mod forward;
 mod idempotency;
+mod next_step;
 mod paging;
 pub mod problem;
 pub mod router;

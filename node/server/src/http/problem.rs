@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::Refusal;
 use reckoner_runtime::error::ApiError;
+use reckoner_sdk::error::META_NEXT_STEP;
 use serde_json::{Value, json};
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
-use super::advice;
+use super::next_step;
 use crate::schema::json_in::{Fault, Faults};
 
 /// What went wrong, for a caller of HTTP.
@@ -20,6 +22,7 @@ pub struct Problem {
     pub status: StatusCode,
     pub reason: String,
     pub detail: String,
+    next_step: Option<NextStep>,
     invalid: Vec<Fault>,
     retry_after: Duration,
     request_id: Option<Box<str>>,
@@ -31,6 +34,7 @@ impl Problem {
             status,
             reason: reason.to_owned(),
             detail: detail.into(),
+            next_step: None,
             invalid: Vec::new(),
             retry_after: Duration::ZERO,
             request_id: None,
@@ -78,8 +82,11 @@ impl Problem {
             "title": format!("{first}{}", rest.to_lowercase()),
             "status": self.status.as_u16(),
             "reason": self.reason,
-            "detail": advice::for_http(&self.detail),
+            "detail": self.detail,
         });
+        if let Some(step) = self.next_step {
+            body["next_step"] = json!({ "name": step, "route": next_step::route(step) });
+        }
         if let Some(id) = &self.request_id {
             body["request_id"] = json!(id);
         }
@@ -110,7 +117,12 @@ impl From<Status> for Problem {
             _ => StatusCode::CONFLICT,
         };
         let reason = if matches!(reason, "NOT_LEADER" | "WRONG_SHARD") { "UNAVAILABLE" } else { reason };
-        Problem { retry_after: retry_after.unwrap_or_default(), ..Problem::new(code, reason, status.message()) }
+        let next_step = details.error_info().and_then(|info| NextStep::named(info.metadata.get(META_NEXT_STEP)?));
+        Problem {
+            next_step,
+            retry_after: retry_after.unwrap_or_default(),
+            ..Problem::new(code, reason, status.message())
+        }
     }
 }
 

@@ -13,7 +13,6 @@ use reckoner_intake::unpriced::UnpricedKind;
 use reckoner_sdk::proto::Position;
 use serde::Serialize;
 
-use super::advice;
 use super::body::{self, JSON};
 use super::problem::Problem;
 use super::row_options::{self, RowOptions};
@@ -60,7 +59,7 @@ struct Entry<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    detail: Option<Cow<'a, str>>,
+    detail: Option<&'a str>,
     #[serde(skip_serializing_if = "<[String]>::is_empty")]
     ignored: &'a [String],
 }
@@ -112,8 +111,7 @@ impl Options {
             let (id, ignored) = label(index);
             let refusal = if let Verdict::Refused(refusal) = verdict { Some(refusal) } else { None };
             if refusal.is_some() || !ignored.is_empty() || !self.only_problems {
-                let (reason, detail) =
-                    refusal.map(|refusal| (refusal.reason.code(), advice::for_http(&refusal.detail))).unzip();
+                let (reason, detail) = refusal.map(|refusal| (refusal.reason.code(), refusal.detail.as_str())).unzip();
                 answer.events.push(Entry { index, id, verdict: verdict.word(), reason, detail, ignored });
             }
         }

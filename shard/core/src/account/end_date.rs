@@ -3,6 +3,7 @@
 use super::document::CyclesDocument;
 use super::tree::Hierarchy;
 use crate::base::calendar::Calendar;
+use crate::base::next_step::NextStep;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 
@@ -41,11 +42,11 @@ impl Hierarchy {
             return Ok(());
         }
         let detail = format!(
-            "a document cannot change the end date of customer '{}'; remove `cycles.ends_on`, which only \
-             'customers end' changes",
+            "a document cannot change the end date of customer '{}'; remove `cycles.ends_on`, which changes only when \
+             you end the customer",
             self.root
         );
-        Err(Refusal::new(Reason::VersionConflict, detail))
+        Err(Refusal::new(Reason::VersionConflict, detail).with_next_step(NextStep::EndCustomer))
     }
 
     /// The hierarchy of a deleted customer. It has no accounts, so it accepts no usage.

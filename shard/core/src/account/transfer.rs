@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::directory::belongs_to;
 use super::tree::{Account, Hierarchy, NO_GROUP, Term, Terms};
 use crate::base::id::{AccountId, GroupName};
+use crate::base::next_step::NextStep;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Period, Timestamp};
 
@@ -50,7 +51,8 @@ impl Hierarchy {
                 "account '{id}' cannot leave '{root}' at {at}, because the account has not joined that \
                  customer before then, or already has a leaving date (`until`)"
             );
-            return Err(Refusal::new(Reason::VersionConflict, format!("{detail}; see 'accounts show {id}'")));
+            return Err(Refusal::new(Reason::VersionConflict, format!("{detail}; check the account's memberships"))
+                .with_next_step(NextStep::ShowAccount));
         };
         if let Some(free_from) = free_from.filter(|free_from| at < *free_from) {
             let detail = format!(

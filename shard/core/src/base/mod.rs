@@ -6,6 +6,7 @@ pub mod hash;
 pub mod id;
 pub mod ladder_span;
 pub mod money;
+pub mod next_step;
 pub mod packed;
 pub mod problem;
 pub mod protobuf;

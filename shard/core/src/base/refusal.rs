@@ -1,10 +1,12 @@
 //! Refusals: every reason why the domain turns a command or a record down, with a stable code and a sentence that says
 //! what, why and what next. A refusal is data: replicated, stored, compared; it is not an error of the world.
 
-use super::problem::Problem;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+
+use super::next_step::NextStep;
+use super::problem::Problem;
 
 /// Stable reasons; the name on the wire is the variant in UPPER_SNAKE. New ones are appended, numbers never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -157,11 +159,18 @@ impl Reason {
 pub struct Refusal {
     pub reason: Reason,
     pub detail: String,
+    /// The detail says what to do in the terms of billing, and names no command or route.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_step: Option<NextStep>,
 }
 
 impl Refusal {
     pub fn new(reason: Reason, detail: impl Into<String>) -> Refusal {
-        Refusal { reason, detail: detail.into() }
+        Refusal { reason, detail: detail.into(), next_step: None }
+    }
+
+    pub fn with_next_step(self, step: impl Into<Option<NextStep>>) -> Refusal {
+        Refusal { next_step: step.into(), ..self }
     }
 }
 

@@ -6,6 +6,7 @@ use super::verdict::{BatchVerdict, SegmentVerdict, Verdict, VerdictRange};
 use super::verdict_wire as wire;
 use crate::base::formats;
 use crate::base::id::Slot;
+use crate::base::next_step::NextStep;
 use crate::base::refusal::{Reason, Refusal};
 
 /// Decodes the result of a log entry: a format byte, and then a message.
@@ -38,7 +39,11 @@ pub fn batch_from_wire(verdict: wire::BatchVerdict) -> Result<BatchVerdict, Stri
 }
 
 pub fn refusal_to_wire(refusal: &Refusal) -> wire::Refusal {
-    wire::Refusal { reason: refusal.reason.number().into(), detail: refusal.detail.clone() }
+    wire::Refusal {
+        reason: refusal.reason.number().into(),
+        detail: refusal.detail.clone(),
+        next_step: refusal.next_step.map(NextStep::name),
+    }
 }
 
 pub fn refusal_from_wire(refusal: wire::Refusal) -> Result<Refusal, String> {
@@ -46,6 +51,7 @@ pub fn refusal_from_wire(refusal: wire::Refusal) -> Result<Refusal, String> {
     Ok(Refusal {
         reason: reason.ok_or("a rejection has a reason code that this binary does not recognise")?,
         detail: refusal.detail,
+        next_step: refusal.next_step.as_deref().and_then(NextStep::named),
     })
 }
 

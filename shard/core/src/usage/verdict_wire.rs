@@ -8,6 +8,8 @@ pub struct Refusal {
     pub reason: u32,
     #[prost(string, tag = "2")]
     pub detail: String,
+    #[prost(string, optional, tag = "3")]
+    pub next_step: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]

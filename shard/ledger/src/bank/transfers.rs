@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use reckoner_core::base::id::Currency;
 use reckoner_core::base::money::Money;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::rules::{Feature, supports};
 
@@ -62,13 +63,13 @@ impl Session<'_> {
         names: &[String],
     ) -> Result<usize, Refusal> {
         if self.payer.payments.len() >= TRANSFERS_MAX {
-            let next = "record the payment with 'payments receive --bank', then match the bank entry with --payment";
+            let next = "record it as a payment through the bank, then match the bank entry to that payment";
             let detail = format!(
                 "the bank transfer cannot be booked, because payer '{}' has reached the limit of {TRANSFERS_MAX} \
                  payments; {next}",
                 self.around.name
             );
-            return Err(Refusal::new(Reason::LimitReached, detail));
+            return Err(Refusal::new(Reason::LimitReached, detail).with_next_step(NextStep::RecordPayment));
         }
 
         // Payers cite the credit documents that they have taken off. These are set off already.
@@ -95,17 +96,17 @@ impl Session<'_> {
         let payment = &self.payer.payments[at];
         if payment.is_undone() {
             let detail = format!(
-                "payment {id} was reversed when its bank entry was unmatched; match the entry to the payer with \
-                 --customer instead"
+                "payment {id} was reversed when its bank entry was unmatched; match the entry to the payer instead"
             );
-            return Err(Refusal::new(Reason::VersionConflict, detail));
+            return Err(Refusal::new(Reason::VersionConflict, detail).with_next_step(NextStep::MatchBankEntry));
         }
         if payment.route != Route::Bank
             && !(payment.route == Route::Hand && supports(self.machine, Feature::BankedCash))
         {
-            let next = "use --provider if the bank entry is a payout from the payment provider, or --other if it is a \
-                        cash deposit";
-            return Err(invalid(format!("payment {id} was not made through the bank; {next}")));
+            let next = "match the bank entry as `provider` if it is a payout from the payment provider, or as `other` \
+                 if it is a cash deposit";
+            return Err(invalid(format!("payment {id} was not made through the bank; {next}"))
+                .with_next_step(NextStep::MatchBankEntry));
         }
         let own = if payment.direction == Direction::In { payment.amount.0 } else { -payment.amount.0 };
         let is_return = (amount.0.saturating_add(fee.0) > 0) != (own > 0);

@@ -149,7 +149,7 @@ impl BankAccount {
         let Some((id, signed)) = &self.mandate else { return Ok(()) };
         if !EEA.contains(country) && self.address.is_none() {
             return Err(format!(
-                "a direct debit in {country} requires the holder's address; add the mandate with --town and --country"
+                "a direct debit in {country} requires the holder's address; add the mandate with its town and country"
             ));
         }
         let is_sepa = |own: u8| own.is_ascii_alphanumeric() || b"/-?:().,'+".contains(&own);

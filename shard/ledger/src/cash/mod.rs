@@ -14,6 +14,7 @@ mod provider_changes;
 mod purchase;
 pub mod reference;
 mod reports;
+mod requested_refund;
 pub mod rounding;
 pub mod settlement;
 mod taken_in;

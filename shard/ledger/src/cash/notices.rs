@@ -2,6 +2,7 @@
 //! nothing new changes nothing, and one that skips a state implies it.
 
 use reckoner_core::base::money::Money;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::rules::{Feature, supports};
 use reckoner_core::base::time::Timestamp;
@@ -63,8 +64,10 @@ impl Session<'_> {
 
     pub(crate) fn position(&self, id: PaymentId) -> Result<usize, Refusal> {
         let name = self.around.name;
-        let missing =
-            || Refusal::new(Reason::NotFound, format!("payer '{name}' has no payment {id}; see 'payers show'"));
+        let missing = || {
+            Refusal::new(Reason::NotFound, format!("payer '{name}' has no payment {id}; check the payment's id"))
+                .with_next_step(NextStep::ShowPayer)
+        };
         self.payer.payments.iter().rposition(|own| own.id == id).ok_or_else(missing)
     }
 

@@ -2,6 +2,7 @@
 //! statement tells otherwise, and the fees come to the same in whatever order they are told.
 
 use reckoner_core::base::money::Money;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::rules::{Feature, supports};
 use reckoner_core::base::time::Timestamp;
@@ -54,11 +55,11 @@ impl Session<'_> {
 
         // A bank's charge comes with its statement alone, or the clearing account would keep the difference.
         if notice.fee.is_some() && payment.route == Route::Bank {
-            let next = "report the payment without --fee; if the fee is a separate bank entry, match it with 'bank \
-                        place --other'";
+            let next = "report the payment without a fee; if the fee is a separate bank entry, match that as `other`";
             return Err(invalid(format!(
                 "the fees of payment {id} are taken from bank statements and cannot be reported manually; {next}"
-            )));
+            ))
+            .with_next_step(NextStep::MatchBankEntry));
         }
         notice.fee.map_or(Ok(()), |fee| check_fee(fee, (payment.amount, payment.currency))).map_err(invalid)?;
 
@@ -71,7 +72,7 @@ impl Session<'_> {
             (Some((known, _)), Some(class)) if payment.is_failure_confirmed() && class != *known => {
                 let (known, next) = (
                     known.word(),
-                    "report the payment without --code, or keep the failure reason that is already recorded",
+                    "report the payment without a code, or keep the failure reason that is already recorded",
                 );
                 let detail = format!(
                     "the bank or the payment provider already reported why payment {id} failed: {known}; {next}"
@@ -97,9 +98,8 @@ impl Session<'_> {
         let Some(fee) = fee.filter(|_| !steps.is_empty()) else {
             let rule = "the outcome `disputed` only corrects the fee of a dispute that the payment provider has \
                         already reported";
-            return Err(invalid(format!(
-                "{rule}; specify --fee, and choose a payment that 'payers show' lists as disputed"
-            )));
+            return Err(invalid(format!("{rule}; specify the fee, and choose a payment that is disputed"))
+                .with_next_step(NextStep::ShowPayer));
         };
 
         let before = total(steps.iter().filter_map(|own| own.fee));
@@ -146,34 +146,37 @@ impl Session<'_> {
     pub(crate) fn undo_return(&mut self, id: PaymentId) -> Result<(), Refusal> {
         let at = self.position(id)?;
         let payment = &self.payer.payments[at];
-        let why = match (payment.state, payment.entry(true)) {
+        let (why, next_step) = match (payment.state, payment.entry(true)) {
             (PaymentState::Received, _) => return Ok(()),
-            (_, Some(entry)) => format!(
-                "was returned according to bank entry {}; use 'bank place --undo' on that entry if it was matched by \
-                 mistake",
-                entry.id
+            (_, Some(entry)) => (
+                format!(
+                    "was returned according to bank entry {}; undo the match of that entry if it was a mistake",
+                    entry.id
+                ),
+                Some(NextStep::UndoBankMatch),
             ),
             _ if payment.is_charged_back() => {
-                "was charged back; only the payment provider can end the dispute".to_owned()
+                ("was charged back; only the payment provider can end the dispute".to_owned(), None)
             }
-            _ if payment.is_confirmed(NoticeKind::is_return) => {
-                "was returned according to the payment provider; if the money arrives again, record it with 'payments \
-                 receive'"
-                    .to_owned()
-            }
-            _ if payment.is_undone() => {
-                "was reversed when its bank entry was unmatched; match that bank entry again with 'bank place'"
-                    .to_owned()
-            }
+            _ if payment.is_confirmed(NoticeKind::is_return) => (
+                "was returned according to the payment provider; if the money arrives again, record it as a new \
+                     payment"
+                    .to_owned(),
+                Some(NextStep::RecordPayment),
+            ),
+            _ if payment.is_undone() => (
+                "was reversed when its bank entry was unmatched; match that bank entry again".to_owned(),
+                Some(NextStep::MatchBankEntry),
+            ),
             (PaymentState::Returned, None) => {
                 self.drop_notes(at, |own| own.outcome.is_return());
                 self.arrive(at);
                 self.take_shortfall(at);
                 return Ok(());
             }
-            (state, None) => format!("has the status {} and was not returned", state.word()),
+            (state, None) => (format!("has the status {} and was not returned", state.word()), None),
         };
-        Err(Refusal::new(Reason::VersionConflict, format!("payment {id} {why}")))
+        Err(Refusal::new(Reason::VersionConflict, format!("payment {id} {why}")).with_next_step(next_step))
     }
 
     /// Notes an outcome with its fee. The provider states a fee once, and a person may correct it after that.

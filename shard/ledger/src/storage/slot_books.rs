@@ -6,6 +6,7 @@ use std::sync::Arc;
 use reckoner_core::base::hash::Hash;
 use reckoner_core::base::id::{AccountId, Currency};
 use reckoner_core::base::money::{Money, SCALE};
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::packed::{Pack, Unpacker};
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::sorted_map::SortedMap;
@@ -236,7 +237,13 @@ impl SlotBooks {
     }
 
     pub fn entry(&self, id: &str) -> Result<&BankEntry, Refusal> {
-        let missing = || Refusal::new(Reason::NotFound, format!("there is no bank entry '{id:.40}'; see 'work list'"));
+        let missing = || {
+            Refusal::new(
+                Reason::NotFound,
+                format!("there is no bank entry '{id:.40}'; the exception queue lists the unmatched ones"),
+            )
+            .with_next_step(NextStep::ListExceptions)
+        };
         self.entries.get(&id.into()).ok_or_else(missing)
     }
 
@@ -282,32 +289,39 @@ impl SlotBooks {
     /// Decides where an entry goes; false where there is nothing to book after that.
     pub fn place_entry(&mut self, id: &str, placement: Option<&Placement>, by_hand: bool) -> Result<bool, Refusal> {
         let entry = self.entry(id)?;
-        let refuse = |what: String| Err(Refusal::new(Reason::InUse, format!("bank entry {id} {what}")));
+        let refuse = |step, what: &str| {
+            Err(Refusal::new(Reason::InUse, format!("bank entry {id} {what}")).with_next_step(Some(step)))
+        };
         match (&entry.placement, entry.stage) {
             (_, EntryStage::Undoing) => {
                 return refuse(
-                    "is only partly unmatched, because an earlier undo did not finish; run 'bank place --undo' again"
-                        .into(),
+                    NextStep::UndoBankMatch,
+                    "is only partly unmatched, because an earlier undo did not finish; undo the match again",
                 );
             }
             (_, EntryStage::Undone) if !by_hand => {
                 return refuse(
-                    "was unmatched with --undo, so it is not matched automatically; match it with 'bank place'".into(),
+                    NextStep::MatchBankEntry,
+                    "was unmatched by hand, so it is not matched automatically; match it by hand",
                 );
             }
             (known, stage) if known.as_ref() == placement => {
                 return Ok(placement.is_some() && stage != EntryStage::Finished);
             }
             (Some(known), EntryStage::Finished) => {
-                return refuse(format!(
-                    "is already matched to {known}; if that match is wrong, run 'bank place --undo' first"
-                ));
+                return refuse(
+                    NextStep::UndoBankMatch,
+                    &format!("is already matched to {known}; if that match is wrong, undo it first"),
+                );
             }
             (Some(known), _) if placement.is_some() => {
-                return refuse(format!(
-                    "is only partly matched to {known}; run the same 'bank place' command again to finish the match, \
-                     then undo the match if it is wrong"
-                ));
+                return refuse(
+                    NextStep::MatchBankEntry,
+                    &format!(
+                        "is only partly matched to {known}; repeat the same \
+                     match to finish it, then undo it if it is wrong"
+                    ),
+                );
             }
             _ => self.entries.insert(id.into(), BankEntry { placement: placement.cloned(), ..entry.clone() }),
         }
@@ -342,10 +356,10 @@ impl SlotBooks {
             _ if entry.placement.as_ref() != Some(of) => return Ok(false),
             (UndoStep::Begin, EntryStage::Importing | EntryStage::Open | EntryStage::Undone) => {
                 let detail = format!(
-                    "bank entry {id} is only partly matched to {of}; run the same 'bank place' command again to finish \
-                     the match before you undo it"
+                    "bank entry {id} is only partly matched to {of}; repeat the same match to finish it before you \
+                     undo it"
                 );
-                return Err(Refusal::new(Reason::InUse, detail));
+                return Err(Refusal::new(Reason::InUse, detail).with_next_step(NextStep::MatchBankEntry));
             }
 
             // Its payers may have forgotten what they would have to take back.

@@ -57,8 +57,8 @@ impl OneOff {
         let reject = |detail: String| Err(Refusal::new(Reason::InvalidValue, detail));
         if self.reference.is_empty() || self.reference.len() > REFUND_TEXT_MAX {
             return reject(format!(
-                "a one-off invoice needs a reference of 1 to {REFUND_TEXT_MAX} bytes, such as an order number, so that a \
-                 repeated request does not bill twice"
+                "a one-off invoice needs a reference of 1 to {REFUND_TEXT_MAX} bytes, such as an order number, so that \
+                 a repeated request does not bill twice"
             ));
         }
         if !(1..=LINES_MAX).contains(&self.lines.len()) {
@@ -71,7 +71,8 @@ impl OneOff {
             }
             if *taxes.entry(&line.service).or_insert(line.tax) != line.tax {
                 return reject(format!(
-                    "line {number}: an earlier line of service '{}' has another tax rate; use one service for each rate",
+                    "line {number}: an earlier line of service '{}' has another tax rate; use one service for each \
+                     rate",
                     line.service
                 ));
             }
@@ -100,7 +101,7 @@ impl OneOff {
         };
         let bodies = fold(&input).map_err(|error| error.to_string())?;
         let body = bodies.into_iter().find(|body| body.payer == self.payer && body.payable > Money::ZERO);
-        let mut body = body.ok_or("the invoice's total must be above zero; to credit a bill, use 'bills refund'")?;
+        let mut body = body.ok_or("the invoice's total must be above zero; to credit a bill, issue a credit note")?;
 
         for (line, own) in body.lines.iter_mut().filter(|line| line.stage == Stage::Fees).zip(&self.lines) {
             (line.quantity, line.rate) = (Some(own.quantity), Some(own.unit_price));

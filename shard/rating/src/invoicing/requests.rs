@@ -2,6 +2,7 @@
 
 use reckoner_core::base::id::{AccountId, Currency};
 use reckoner_core::base::money::{Money, SCALE};
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::rules::Rules;
 use reckoner_core::base::time::CycleId;
@@ -126,11 +127,11 @@ impl Cycles {
         if let Some((_, refund)) = notes.first().filter(|_| !Rules::of(machine).has_open_items()) {
             let detail = format!(
                 "{} cannot be voided, because credit note {} has already reversed charges of {cycle}; credit the rest \
-                 with 'bills refund', and bill the right amount with 'bills create'",
+                 by another credit note, and bill the right amount by a one-off invoice",
                 bill_number(&bill.payer, bill.number),
                 bill_number(&refund.payer, refund.number)
             );
-            return Err(Refusal::new(Reason::InvalidValue, detail));
+            return Err(Refusal::new(Reason::InvalidValue, detail).with_next_step(NextStep::CreditBill));
         }
 
         // A new bill that charged the difference to bills with other taxes would not be a valid tax invoice.

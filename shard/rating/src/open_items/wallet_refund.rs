@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use reckoner_core::base::id::ClauseId;
 use reckoner_core::base::money::Money;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::pricing::limits::PATTERNS_MAX;
 use reckoner_core::pricing::order::Stage;
@@ -61,8 +62,8 @@ pub fn wallet_refund(
     paid.retain(|_, sums| sums[0].min(sums[1]).min(most.0) > 0);
     let Some(((first, _), _)) = paid.first_key_value() else { return Ok(None) };
     let (first, rejected) = (*first, |why: String| {
-        let detail = format!("{why}; grant the amount with 'customers credit' instead");
-        Err(Refusal::new(Reason::InvalidValue, detail))
+        let detail = format!("{why}; grant the amount as a credit instead");
+        Err(Refusal::new(Reason::InvalidValue, detail).with_next_step(NextStep::GrantCredit))
     });
     paid.retain(|(clause, _), _| is_valid(clause));
     if paid.is_empty() {

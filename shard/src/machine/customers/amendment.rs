@@ -155,15 +155,15 @@ pub(super) fn check_plans(
         if same.is_none() && runs() {
             return refuse(format!(
                 "subscription {id} is still active but is missing from this contract; copy it into the contract from \
-                 the output of 'subscriptions list --yaml', and then cancel it if it should end. To change only the \
-                 customer's name, address or tax id, use 'customers update', which needs no contract"
+                 the customer's list of subscriptions, and then cancel it if it should end. To change only the \
+                 customer's name, address or tax id, update its profile, which needs no contract"
             ));
         }
         let is_older = |own: &[_]| own.len() < plan.changes.len() && plan.changes.starts_with(own);
         if same.is_some_and(|(own, same)| is_older(&same.changes) || own.span.to.is_none() && known.span.to.is_some()) {
             return refuse(format!(
                 "this contract omits the latest changes to subscription {id}; copy the current subscription into the \
-                 contract from the output of 'subscriptions list --yaml'"
+                 contract from the customer's list of subscriptions"
             ));
         }
     }

@@ -6,6 +6,7 @@ use reckoner_core::account::directory::belongs_to;
 use reckoner_core::account::tree::Hierarchy;
 use reckoner_core::base::hash::Hash;
 use reckoner_core::base::id::AccountId;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal, refusal_of};
 use reckoner_core::base::rules::{Feature, supports};
 use reckoner_core::base::work::Work;
@@ -231,11 +232,9 @@ fn check_same_profile(name: &AccountId, known: &CustomerProfile, fields: &Profil
     if known.changed(fields).is_ok_and(|profile| profile == *known) {
         return Ok(());
     }
-    let detail = format!(
-        "customer '{name}' already exists with a different profile; choose another id, or change the profile with \
-         'customers update'"
-    );
-    Err(Refusal::new(Reason::VersionConflict, detail))
+    let detail =
+        format!("customer '{name}' already exists with a different profile; choose another id, or update the profile");
+    Err(Refusal::new(Reason::VersionConflict, detail).with_next_step(NextStep::UpdateProfile))
 }
 
 /// A customer that is there is the same one where all that the row says is so, with its first contract.
@@ -271,7 +270,7 @@ fn check_same(known: &Customer, new: &NewCustomer<'_>, machine: u32) -> Result<(
     };
     let advice = match supports(machine, Feature::Profiles) {
         false => "an import cannot change an existing customer, so apply a document instead",
-        true => "choose another id, or change the customer with 'subscriptions' or by applying a document",
+        true => "choose another id, or change the customer's subscriptions or documents",
     };
     let detail = format!("customer '{name}' already exists with {difference}; {advice}");
     Err(Refusal::new(Reason::VersionConflict, detail))

@@ -19,8 +19,8 @@ use crate::machine::record::root_row::RootRow;
 const AMENDED_CYCLES_MAX: u32 = 36;
 
 /// The next steps for a contract that would change closed cycles.
-pub(super) const CONFIRM_OR_VOID: &str = "To keep the issued bills and bill only the difference, apply it with \
-     --retroactive. To cancel a bill and issue it again, pass the contract to 'bills void'";
+pub(super) const CONFIRM_OR_VOID: &str = "To keep the issued bills and bill only the difference, apply it as \
+     `retroactive`. To cancel a bill and issue it again, void the bill with this contract";
 
 impl ContractVersion {
     /// The closed cycles that the version was added for as a retroactive amendment.
@@ -121,7 +121,8 @@ impl RootRow {
                 false => format!("it can change only the last {AMENDED_CYCLES_MAX} closed cycles"),
             };
             let detail = format!(
-                "an amendment for customer '{}' cannot start in {first}, because {why}; start it in {earliest} or later",
+                "an amendment for customer '{}' cannot start in {first}, because {why}; start it in {earliest} or \
+                 later",
                 self.hierarchy.root
             );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
@@ -183,7 +184,7 @@ impl RootRow {
         contract.effective = next.effective;
         let follows = |row: &RootRow| check_successor(row, &contract, catalogue_of(CycleId::LAST).as_deref());
         match follows(self) {
-            Err(Refusal { reason, detail }) if follows(before).is_ok() => {
+            Err(Refusal { reason, detail, .. }) if follows(before).is_ok() => {
                 let detail = format!(
                     "the amendment from {cycle} ends in {}, and the contract version that starts then cannot follow \
                      it, so amend that version first: {detail}",

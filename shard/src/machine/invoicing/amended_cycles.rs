@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::rules::{Feature, Rules, supports};
 use reckoner_core::base::time::CycleId;
@@ -93,10 +94,10 @@ impl RunContext<'_> {
         let amended = Inputs { contract: version.map(|version| (version.version, version.hash)), ..billed.clone() };
         let needs_void = |why: &str| {
             let detail = format!(
-                "cycle {cycle} cannot be amended, because {why}; start the change in a later cycle, or pass the \
-                 contract to 'bills void' for each bill"
+                "cycle {cycle} cannot be amended, because {why}; start the change in a later cycle, or void each bill \
+                 with this contract"
             );
-            Refusal::new(Reason::InvalidDocument, detail)
+            Refusal::new(Reason::InvalidDocument, detail).with_next_step(NextStep::VoidBill)
         };
 
         // A correction that charged the difference to bills with other taxes would not be a valid tax invoice.

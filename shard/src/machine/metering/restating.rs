@@ -112,7 +112,7 @@ fn check_replaces(meter: &MeterRow, stated: &LastTotal, last: &LastTotal) -> Res
     let [kept, sent] = [last.total, stated.total].map(|total| print_scaled(total, meter.scale));
     let detail = format!(
         "the total {sent} does not replace {kept}, because this export (as of {}) is not newer than the last one (as \
-         of {}); push the newest export, or give this one a later time with --as-of",
+         of {}); push the newest export, or give this one a later `as_of` time",
         stated.as_of, last.as_of
     );
     Err(Refusal::new(Reason::VersionConflict, detail))

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use reckoner_core::base::id::AccountId;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::time::{CycleId, Timestamp};
 use reckoner_ledger::payer::Payer;
@@ -56,11 +57,10 @@ fn check_unused(data: &SlotData, number: u32, payers: &[Payer]) -> Result<(), Re
     ];
     let Some((_, obstacle)) = obstacles.into_iter().find(|(applies, _)| *applies) else { return Ok(()) };
     let detail = format!(
-        "customer '{}' cannot be deleted, because it has {obstacle}; end it with 'customers end', and then remove its \
-         personal data with 'customers erase'",
+        "customer '{}' cannot be deleted, because it has {obstacle}; end it, and then erase its personal data",
         root.name()
     );
-    Err(Refusal::new(Reason::InUse, detail))
+    Err(Refusal::new(Reason::InUse, detail).with_next_step(NextStep::EndCustomer))
 }
 
 impl SlotData {

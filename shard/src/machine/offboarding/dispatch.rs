@@ -1,5 +1,6 @@
 //! Applies an offboarding request, after the checks that all its actions share.
 
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::rules::{Feature, supports};
 use reckoner_core::base::time::{DAY, Timestamp};
@@ -55,13 +56,18 @@ impl State {
 fn check_nothing_to_bill(data: &SlotData, number: u32, now: Timestamp) -> Result<(), Refusal> {
     let root = &data.roots[number];
     let held = data.holds.iter().flat_map(|holds| holds.of_customer(number, now)).map(|hold| hold.expires).max();
-    let held = held.map(|expires| format!("authorized usage; settle or release it, or wait until {expires}"));
     let unpriced = data.unpriced_cycles().find(|(customer, ..)| *customer == root.name());
-    let unpriced =
-        unpriced.map(|(_, cycle, _)| format!("unpriced usage in {cycle}; bill or dismiss it with 'bills unpriced'"));
-    let unbillable = root.cycles().unbillable.keys().next().map(|cycle| {
-        format!("charges in {cycle} that cannot be computed; correct its documents, and run 'bills issue'")
-    });
-    let Some(obstacle) = held.or(unpriced).or(unbillable) else { return Ok(()) };
-    Err(Refusal::new(Reason::InUse, format!("customer '{}' cannot be removed, because it has {obstacle}", root.name())))
+    let (obstacle, next_step) = match (held, unpriced, root.cycles().unbillable.keys().next()) {
+        (Some(expires), ..) => (format!("authorized usage; settle or release it, or wait until {expires}"), None),
+        (_, Some((_, cycle, _)), _) => {
+            (format!("unpriced usage in {cycle}; bill or dismiss it"), Some(NextStep::ListUnpriced))
+        }
+        (.., Some(cycle)) => (
+            format!("charges in {cycle} that cannot be computed; correct its documents, and issue its bills"),
+            Some(NextStep::IssueBills),
+        ),
+        _ => return Ok(()),
+    };
+    Err(Refusal::new(Reason::InUse, format!("customer '{}' cannot be removed, because it has {obstacle}", root.name()))
+        .with_next_step(next_step))
 }

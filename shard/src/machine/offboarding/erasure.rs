@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use reckoner_core::base::id::Slot;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_ledger::action::{BooksCommand, PayerAction, SlotAction};
 
@@ -16,8 +17,10 @@ impl State {
     pub(super) fn erase(&mut self, slot: Slot, number: u32, effects: &mut Vec<Effect>) -> Result<Done, Refusal> {
         let live = self.slots[usize::from(slot.0)].as_mut().expect("the customer was found in it");
         let (root, generation) = (live.data.roots[number].name().clone(), live.data.series.generation);
-        if let Some(obstacle) = billing_obstacle(&live.data, number).or_else(|| ledger_obstacle(&live.data, number)) {
-            return Err(Refusal::new(Reason::InUse, format!("customer '{root}' cannot be erased, because {obstacle}")));
+        let in_ledger = || Some((ledger_obstacle(&live.data, number)?, NextStep::ShowPayer));
+        if let Some((obstacle, step)) = billing_obstacle(&live.data, number).or_else(in_ledger) {
+            let detail = format!("customer '{root}' cannot be erased, because {obstacle}");
+            return Err(Refusal::new(Reason::InUse, detail).with_next_step(step));
         }
 
         let mut removals = Vec::new();
@@ -38,13 +41,13 @@ impl State {
     }
 }
 
-fn billing_obstacle(data: &SlotData, number: u32) -> Option<String> {
+fn billing_obstacle(data: &SlotData, number: u32) -> Option<(String, NextStep)> {
     let cycles = data.roots[number].cycles();
     if !cycles.has_ended() {
-        return Some("it has not had its final bill; end it first with 'customers end'".to_owned());
+        return Some(("it has not had its final bill; end it first".to_owned(), NextStep::EndCustomer));
     }
     let late = cycles.late.keys().find(|cycle| !cycles.unbillable.contains_key(cycle))?;
-    Some(format!("cycle {late} awaits a correction; issue it first with 'bills issue'"))
+    Some((format!("cycle {late} awaits a correction; issue it first"), NextStep::IssueBills))
 }
 
 fn ledger_obstacle(data: &SlotData, number: u32) -> Option<String> {

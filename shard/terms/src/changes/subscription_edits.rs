@@ -217,7 +217,7 @@ impl<'c> SubscriptionEditor<'_, 'c> {
         let subscription = &mut self.subscriptions[at];
         if day <= subscription.from {
             let detail = format!(
-                "subscription {} starts on {} and must last at least one day; set --from to a later day to end the \
+                "subscription {} starts on {} and must last at least one day; set `from` to a later day to end the \
                  subscription, then issue a credit note to cancel its charges",
                 subscription.id,
                 subscription.from.date()

@@ -69,7 +69,7 @@ fn warn_if_over(clause: &Clause, contract: &Contract, path: &DocumentPath, probl
             "clause {} has no effect in this version, because it ends before {}",
             clause.id, contract.effective
         );
-        let help = "remove the clause or give it later dates; to change an issued bill, use 'bills void'";
+        let help = "remove the clause or give it later dates; to change an issued bill, void it";
         problems.warning(&path.key("until"), message, help);
     }
 }

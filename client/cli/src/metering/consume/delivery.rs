@@ -154,7 +154,7 @@ impl<A: UsageApi> Delivery<'_, A> {
         match (reply.status, error_of(&reply)) {
             // A proxy may have a lower limit than the node.
             (413, _) if request.len() > 1 => Ok(request.chunks(request.len().div_ceil(2)).map(Vec::from).collect()),
-            (_, Error::Refused { code, detail })
+            (_, Error::Refused { code, detail, .. })
                 if kind == Kind::Event && ["FORBIDDEN", "PRODUCER_KIND"].contains(&code.as_str()) =>
             {
                 self.reject_source(request, Rejection { reason: code, detail }).await
@@ -230,7 +230,7 @@ fn error_of(reply: &Reply) -> Error {
     let heals = reckoner_sdk::error::reason_of(&reason).is_some_and(|reason| reason.heals());
     match heals || matches!(reply.status, 408 | 429 | 500..) {
         true => retryable(format!("{reason}: {detail}"), reply.retry_after),
-        false => Error::Refused { code: reason, detail },
+        false => Error::refused(reason, detail),
     }
 }
 

@@ -54,7 +54,7 @@ impl Driver {
                         self.requeue(batch);
                         self.shared.fail(error);
                     }
-                    Error::Refused { code, detail } => {
+                    Error::Refused { code, detail, .. } => {
                         let reason = crate::error::reason_of(&code).unwrap_or(Reason::Malformed);
                         self.refuse(batch, &Refusal::new(reason, detail));
                     }

@@ -30,7 +30,7 @@ pub async fn run(context: &Arc<Context>, setting: &ArchiveSetting, first_kept: u
     for (position, cycle) in expired.into_iter().enumerate() {
         if let Some(open) = open.as_ref().filter(|open| open.cycle <= cycle.ordinal()) {
             return Err(format!(
-                "cycle {cycle} is not closed for customer '{}'; close it with 'cycles close', or end the customer",
+                "cycle {cycle} is not closed for customer '{}'; close it, or end the customer",
                 open.customer
             ));
         }

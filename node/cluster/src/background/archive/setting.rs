@@ -207,7 +207,7 @@ async fn claim(context: &Context, target: &str, had_archive: bool) -> Result<(),
             Reason::InUse,
             format!(
                 "{target} is the usage archive of another cluster, {owner:032x}; choose a new location, and after a \
-                 restore or recovery add --copy-from {target}"
+                 restore or recovery set `copy_from` to {target}"
             ),
         )
         .into()),

@@ -305,10 +305,8 @@ pub async fn propose(context: &Arc<Context>, command: Command) -> Result<Outcome
         let unreadable = |error| ApiError::unavailable(format!("the response from {address} cannot be read: {error}"));
         Outcome::decode(reply.outcome).map_err(unreadable)?
     };
-    match Reason::from_number(outcome.refusal as u8) {
-        Some(reason) => Err(Refusal::new(reason, outcome.detail).into()),
-        None => Ok(outcome),
-    }
+    outcome.check()?;
+    Ok(outcome)
 }
 
 #[cfg(test)]

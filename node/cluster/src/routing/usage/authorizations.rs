@@ -58,7 +58,7 @@ pub async fn answer_peer(
     for mut receiver in receivers {
         answers.push(match receive(&mut receiver).await {
             Ok(reply) => AuthorizationAnswer { reply: reply.encode_to_vec().into(), ..Default::default() },
-            Err(Refusal { reason, detail }) => {
+            Err(Refusal { reason, detail, .. }) => {
                 AuthorizationAnswer { reason: reason.code(), detail, ..Default::default() }
             }
         });

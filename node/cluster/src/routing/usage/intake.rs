@@ -128,7 +128,7 @@ impl<'a> Intake<'a> {
     /// The routed records instead of counting them, or the first rejection.
     pub fn all_or_nothing(self) -> Result<Share, Refusal> {
         for (at, verdict) in self.verdicts.into_iter().enumerate() {
-            if let Verdict::Refused(Refusal { reason, detail }) = verdict {
+            if let Verdict::Refused(Refusal { reason, detail, .. }) = verdict {
                 return Err(Refusal::new(reason, format!("event at index {at}: {detail}")));
             }
         }

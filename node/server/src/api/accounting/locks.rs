@@ -44,7 +44,7 @@ pub async fn lock(context: &Arc<Context>, request: LockMonthRequest) -> Result<P
     if let Some(task) = tasks.iter().find(|task| task.blocks_lock) {
         let detail = format!(
             "billing cycles up to {month} are not closed (customers: {}, such as {}); close them first, or lock with \
-             --force, which books their revenue in the first open month",
+             `force`, which books their revenue in the first open month",
             task.count,
             task.customers.join(", ")
         );

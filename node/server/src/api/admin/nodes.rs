@@ -66,9 +66,7 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
     // The same command on a copy of the map: what it says, and where replicas go then.
     let mut after = MetaState::clone(&state);
     let outcome = after.apply(&encode(command.clone())).map_err(ApiError::invalid)?;
-    if let Some(reason) = Reason::from_number(outcome.refusal as u8) {
-        return Err(Refusal::new(reason, outcome.detail).into());
-    }
+    outcome.check()?;
     let planned = plan::placement(&after);
     let moves = moves(context, state.replicas(), &planned);
 

@@ -15,6 +15,7 @@ use reckoner_cluster::peers::check_results::{Check, End};
 use reckoner_cluster::routing::context::Context;
 use reckoner_cluster::routing::shard_client;
 use reckoner_core::base::id::ShardId;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_raft::types::GroupId;
 use reckoner_runtime::error::ApiError;
@@ -79,9 +80,7 @@ async fn plan_layout(context: &Arc<Context>, request: &SetLayoutRequest) -> Resu
     // The same command on a copy of the map: what it says, and where slots go then.
     let mut after = MetaState::clone(&state);
     let outcome = after.apply(&encode(command.clone())).map_err(|why| unplanned(ApiError::invalid(why)))?;
-    if let Some(reason) = Reason::from_number(outcome.refusal as u8) {
-        return Err(unplanned(Refusal::new(reason, outcome.detail).into()));
-    }
+    outcome.check().map_err(|refusal| unplanned(refusal.into()))?;
 
     // The reply lists the moves, with sizes estimated from the snapshots on this node.
     let known = |shard: u32| context.host.find(GroupId(shard)).and_then(|group| group.snapshot_bytes());
@@ -131,8 +130,8 @@ pub async fn check(context: &Arc<Context>, shards: &[u32]) -> Result<CheckShards
     let state = context.meta.state();
     let known: Vec<u32> = state.replicas().iter().map(|row| row.shard).collect();
     if let Some(unknown) = shards.iter().find(|shard| !known.contains(shard)) {
-        let detail = format!("there is no shard {unknown}; run 'cluster shards list' to see the shards");
-        return Err(Refusal::new(Reason::NotFound, detail).into());
+        let detail = format!("there is no shard {unknown}; the cluster's status lists the shards");
+        return Err(Refusal::new(Reason::NotFound, detail).with_next_step(NextStep::ShowCluster).into());
     }
     let desired = if shards.is_empty() { known } else { shards.to_vec() };
     let begun = join_all(desired.into_iter().map(|shard| async move {

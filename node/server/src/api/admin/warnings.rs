@@ -190,7 +190,7 @@ fn of_provider_problems(commerce: &CommerceState) -> Option<StatusWarning> {
 
 fn of_numbering_pause(commerce: &CommerceState) -> StatusWarning {
     let since = commerce.restores.last().map(|at| format!("since {}, ", to_second(at.0))).unwrap_or_default();
-    warning("numbering", format!("{since}{PAUSED}"))
+    warning("numbering", format!("{since}{PAUSED}, with 'numbers resume --last NUMBER'"))
 }
 
 /// A producer may move between nodes, so it is silent only if no node has heard from it.

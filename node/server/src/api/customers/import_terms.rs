@@ -10,6 +10,7 @@ use reckoner_cluster::routing::context::Context;
 use reckoner_core::account::document::{Close, Grace};
 use reckoner_core::account::tree::Hierarchy;
 use reckoner_core::base::id::{AccountId, WaveName};
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::problem::Problem;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::time::{CycleId, Timestamp};
@@ -227,9 +228,10 @@ impl<'r> TermsTable<'r> {
 
 /// The named catalogue, or else the only one, or else the only one that has the plan.
 async fn catalogue_of(context: &Arc<Context>, terms: Terms<'_>) -> Result<Result<Arc<Catalogue>, Refusal>, ApiError> {
-    let (Terms { catalogue, plan, .. }, unknown) = (terms, |detail| Refusal::new(Reason::UnknownCatalogue, detail));
+    let (Terms { catalogue, plan, .. }, unknown) =
+        (terms, |detail| Refusal::new(Reason::UnknownCatalogue, detail).with_next_step(NextStep::ListCatalogues));
     if !catalogue.is_empty() {
-        let detail = format!("catalogue '{catalogue:.128}' does not exist; use a name from 'catalogue list'");
+        let detail = format!("catalogue '{catalogue:.128}' does not exist; use the name of one that does");
         return Ok(job::newest_catalogue(context, catalogue).await?.ok_or_else(|| unknown(detail)));
     }
 
@@ -244,7 +246,7 @@ async fn catalogue_of(context: &Arc<Context>, terms: Terms<'_>) -> Result<Result
         [only] => return Ok(Ok(only.clone())),
         [] if names.is_empty() => "there is no catalogue yet; apply one first".to_owned(),
         [] if !plan.is_empty() => format!("no catalogue has the plan '{plan:.128}'; check its name, or apply it first"),
-        _ => "several catalogues could apply; set `catalogue` to a name from 'catalogue list'".to_owned(),
+        _ => "several catalogues could apply; set `catalogue` to the name of one".to_owned(),
     })))
 }
 

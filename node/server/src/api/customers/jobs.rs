@@ -91,7 +91,7 @@ async fn open(
 /// Removes the names of other customers from a rejection.
 pub fn hide_others(caller: &Caller, error: ApiError) -> ApiError {
     match error {
-        ApiError::Refused(refusal) => Refusal::new(refusal.reason, caller.hide_others(&refusal.detail)).into(),
+        ApiError::Refused(refusal) => Refusal { detail: caller.hide_others(&refusal.detail), ..refusal }.into(),
         other => other,
     }
 }
@@ -297,7 +297,7 @@ pub fn check_reach(caller: &Caller, document: &Document) -> Result<(), ApiError>
 /// What the leader said, to be said again.
 fn of_leader(status: Status) -> ApiError {
     match Error::from_status(&status) {
-        Error::Refused { code, detail } if reason_of(&code).is_none() => ApiError::invalid(detail),
+        Error::Refused { code, detail, .. } if reason_of(&code).is_none() => ApiError::invalid(detail),
         error => ApiError::of_client(error),
     }
 }

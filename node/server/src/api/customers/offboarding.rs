@@ -13,6 +13,7 @@ use reckoner_cluster::routing::context::Context;
 use reckoner_cluster::routing::shard_client;
 use reckoner_core::base::id::{AccountId, ShardId};
 use reckoner_core::base::money::Money;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::time::{CycleId, DAY, Timestamp};
 use reckoner_core::base::wide::Rounding;
@@ -110,11 +111,11 @@ async fn check_no_commitment_is_due(
     }));
     let detail = format!(
         "ending customer '{root}' on {} makes {total} {currency} due before prepayments and tax, if no more usage \
-         arrives: {}; nothing was changed; to end the customer, repeat the request with --confirm",
+         arrives: {}; nothing was changed; to end the customer, repeat the request with `confirm`",
         day.date(),
         parts.join(", and ")
     );
-    Err(Refusal::new(Reason::ConfirmationRequired, detail).into())
+    Err(Refusal::new(Reason::ConfirmationRequired, detail).with_next_step(NextStep::EndCustomer).into())
 }
 
 /// Applies the action once the bills that are being computed for the customer are issued.
@@ -238,10 +239,10 @@ async fn check_no_charges(context: &Arc<Context>, root: &AccountId) -> Result<()
         let estimates = issued::estimate(context, &read, root, "", Some(cycle)).await?;
         if estimates.iter().any(|(_, bill)| bill.payable > Money::ZERO) {
             let detail = format!(
-                "customer '{root}' cannot be deleted, because it has unbilled charges in {cycle}; end it with \
-                 'customers end', and then remove its personal data with 'customers erase'"
+                "customer '{root}' cannot be deleted, because it has unbilled charges in {cycle}; end it, and then \
+                 erase its personal data"
             );
-            return Err(Refusal::new(Reason::InUse, detail).into());
+            return Err(Refusal::new(Reason::InUse, detail).with_next_step(NextStep::EndCustomer).into());
         }
     }
     Ok(())

@@ -44,7 +44,7 @@ pub fn list(context: &Context, view: &View, root: &AccountId) -> Vec<RetainedDat
             && token.grant.iter().flat_map(|grant| &grant.customers).any(|name| name == root.as_str())
     };
     let tokens = state.access().tokens().map(|row| &row.token).filter(names_customer).count();
-    counted.push(("tokens", tokens, "API token", "access to any customer of this name; see 'token revoke'"));
+    counted.push(("tokens", tokens, "API token", "access to any customer of this name, until it is revoked"));
 
     let counted = counted.into_iter().filter(|(_, number, ..)| *number > 0);
     let counted =

@@ -9,6 +9,7 @@ use reckoner_cluster::metadata::numbering::{ResumeNumbering, SeriesRow};
 use reckoner_cluster::peers::{blobs, calls};
 use reckoner_cluster::routing::context::Context;
 use reckoner_cluster::routing::numbers;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::parties::numbering::{COUNTER_MAX, NumberPattern, NumberSeriesDocument};
 use reckoner_runtime::error::ApiError;
@@ -100,11 +101,9 @@ async fn find(context: &Arc<Context>, wanted: String) -> Result<FindNumberReply,
             return Ok(FindNumberReply { invoice_number, number: id, customer, payer, cycle });
         }
         Some(_) => format!("the bill with invoice number '{wanted}' is lost on every node; restore its bill files"),
-        None => format!(
-            "no bill has the invoice number '{wanted:.60}'; run 'numbers list' to see the series and their gaps"
-        ),
+        None => format!("no bill has the invoice number '{wanted:.60}'; check the series and their gaps"),
     };
-    Err(Refusal::new(Reason::NotFound, detail).into())
+    Err(Refusal::new(Reason::NotFound, detail).with_next_step(NextStep::ListNumbers).into())
 }
 
 async fn resume(context: &Arc<Context>, request: ResumeNumberingRequest) -> Result<(), ApiError> {
@@ -126,8 +125,8 @@ async fn resume(context: &Arc<Context>, request: ResumeNumberingRequest) -> Resu
         let row = &mut series[at];
         if counter + 1 < row.first {
             return Err(ApiError::invalid(format!(
-                "{number} is not the last number issued, because its series starts at {}; check the number, or use \
-                 --others-unchanged if the series has issued none",
+                "{number} is not the last number issued, because its series starts at {}; check the number, or set \
+                 `others_unchanged` if the series has issued none",
                 NumberPattern::of(&row.pattern).number(row.first)
             )));
         }
@@ -142,7 +141,7 @@ async fn resume(context: &Arc<Context>, request: ResumeNumberingRequest) -> Resu
     }
     if let Some(&at) = unstated.first().filter(|_| survey.is_paused && !request.others_unchanged) {
         return Err(ApiError::invalid(format!(
-            "the last number of the series {} is missing; state it with --last, or add --others-unchanged if the \
+            "the last number of the series {} is missing; state it in `last`, or set `others_unchanged` if the \
              series has issued no number since the backup",
             series[at].pattern
         )));

@@ -7,6 +7,7 @@ use reckoner_cluster::apply::job;
 use reckoner_cluster::routing::context::Context;
 use reckoner_cluster::routing::invoice_numbers::add_to_refusal;
 use reckoner_core::base::id::AccountId;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::time::CycleId;
 use reckoner_files::source::omitted::customer::CustomerVersions;
@@ -30,10 +31,10 @@ pub async fn void(context: &Arc<Context>, request: VoidRequest, deadline: Instan
     let bill = issued::by_number(context, &read.view, root, &request.number).await?;
     if bill.kind == Kind::Refund {
         let detail = format!(
-            "{} is a credit note and cannot be voided; to charge its amount again, use 'bills create'",
+            "{} is a credit note and cannot be voided; to charge its amount again, create a one-off invoice",
             request.number
         );
-        return Err(Refusal::new(Reason::InvalidValue, detail).into());
+        return Err(Refusal::new(Reason::InvalidValue, detail).with_next_step(NextStep::CreateInvoice).into());
     }
     let mut void = Void::new(bill.envelope.payer.clone(), bill.envelope.number, request.reason);
     void.latest_catalogue = request.latest_catalogue;

@@ -11,6 +11,7 @@ use reckoner_cluster::routing::books;
 use reckoner_cluster::routing::context::Context;
 use reckoner_core::base::id::{Currency, Slot};
 use reckoner_core::base::money::Money;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::placement::SLOTS;
 use reckoner_integrations::bank::order_text;
@@ -123,8 +124,8 @@ async fn register(
     let (commerce, known) = (state.commerce(), state.commerce().files.get(&request.name));
     if commerce.is_held {
         let detail = "the cluster was restored from a backup and may be missing payments already sent to the bank; \
-             run 'payments reconcile' first";
-        return Err(Refusal::new(Reason::InUse, detail).into());
+             reconcile the payments first";
+        return Err(Refusal::new(Reason::InUse, detail).with_next_step(NextStep::Reconcile).into());
     }
     let iban = request.iban.replace(' ', "").to_ascii_uppercase();
     let stated = [request.creditor.clone(), iban, request.bic.clone(), request.creditor_id.clone()];
@@ -222,8 +223,8 @@ async fn check_addresses(
     }
     let first: Vec<&str> = payers.iter().copied().take(NAMED_PAYERS_MAX).collect();
     Err(ApiError::invalid(format!(
-        "your account is outside the European Economic Area, so SEPA requires each debtor's address, and the mandates of \
-         {} of the payers have none ({}); repeat their 'instruments add' with --town and --country, or remove the mandates",
+        "your account is outside the European Economic Area, so SEPA requires each debtor's address, and the mandates \
+         of {} of the payers have none ({}); add the mandates again with town and country, or remove the mandates",
         payers.len(),
         first.join(", ")
     )))

@@ -58,7 +58,7 @@ pub async fn recorded_or_new(
     }
     let matched = || {
         let why = "this bank statement entry or its refund is already matched";
-        ApiError::invalid(format!("{why}; if that match is wrong, run 'bank place --undo' first"))
+        ApiError::invalid(format!("{why}; if that match is wrong, undo it first"))
     };
     recorded(context, entry, names, &BTreeSet::new()).await?.ok_or_else(matched)
 }

@@ -8,6 +8,7 @@ use reckoner_cluster::routing::context::Context;
 use reckoner_cluster::routing::invoice_numbers::{BillMention, InvoiceNumbers};
 use reckoner_cluster::routing::shard_client::{self, Freshness};
 use reckoner_core::base::id::Slot;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_ledger::action::SlotAction;
 use reckoner_ledger::notify::mail::{MAIL_LANE, MailFailure};
@@ -73,8 +74,10 @@ pub async fn retry(context: &Arc<Context>, id: &str) -> Result<MailReply, ApiErr
             .as_ref()
             .and_then(failure_of),
     };
-    let detail = || format!("there is no event {id:.60} that causes an email; see 'mail list' or 'events list'");
-    let failure = failure.ok_or_else(|| Refusal::new(Reason::NotFound, detail()))?;
+    let detail =
+        || format!("there is no event {id:.60} that causes an email; take the id from the failed emails or the events");
+    let failure =
+        failure.ok_or_else(|| Refusal::new(Reason::NotFound, detail()).with_next_step(NextStep::ListFailedMail))?;
     set(context, (slot, number), Some(MailFailure { retry_at: Some(caller::now(context)), ..failure })).await
 }
 

@@ -8,6 +8,7 @@ use reckoner_cluster::routing::context::Context;
 use reckoner_cluster::routing::invoice_numbers::add_to_refusal;
 use reckoner_cluster::routing::shard_client::{self, Freshness};
 use reckoner_core::base::id::{AccountId, NAME_BYTES_MAX};
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::placement::slot_of;
 use reckoner_ledger::action::PayerAction;
@@ -134,7 +135,8 @@ impl Payments for PaymentsService {
         let latest = reckoner_ledger::day::Day::of(caller::now(&self.0)).plus(1);
         means.check(latest).map_err(ApiError::invalid)?;
         if Route::of(&means) == Route::Provider && self.0.provider.is_none() {
-            let next = "set `stripe_key_file` or `payment_provider` on every node (a node with a test clock has its own sandbox)";
+            let next = "set `stripe_key_file` or `payment_provider` on every node (a node with a test clock has its \
+                 own sandbox)";
             return Err(ApiError::invalid(format!(
                 "cannot add a card because no payment provider is configured; {next}"
             ))
@@ -197,8 +199,8 @@ impl Payments for PaymentsService {
         if by_hand.is_none() && self.0.meta.state().commerce().is_held {
             let why =
                 "the cluster was restored from a backup and cannot tell whether this cash refund was already made";
-            let detail = format!("{why}; try again after 'payments reconcile --resume'");
-            return Err(ApiError::from(Refusal::new(Reason::InUse, detail)).into());
+            let detail = format!("{why}; try again after a reconciliation has resumed payments");
+            return Err(ApiError::from(Refusal::new(Reason::InUse, detail).with_next_step(NextStep::Reconcile)).into());
         }
         let (amount, currency) = (optional("amount", &own.amount)?, optional("currency", &own.currency)?);
         let action = PayerAction::PayBack { reference, amount, currency, by_hand };

@@ -93,7 +93,7 @@ async fn take_in_file(
 
     // The tables remember a file until all of it is in, since the call that resumes need not name it.
     let note = async |why: Option<String>| {
-        let problem = why.map(|why| format!("file {name} {why}, so pass it again with --bank-file"));
+        let problem = why.map(|why| format!("file {name} {why}, so pass it to the next reconciliation again"));
         change_tables(context, &CommerceChange::FileRead(name.clone(), problem)).await
     };
     note(Some("was not read completely".to_owned())).await?;

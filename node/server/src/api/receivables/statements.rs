@@ -338,7 +338,7 @@ async fn to_payments(context: &Context, entry: BankEntry, ids: &[String]) -> Res
         let request = ListPaymentsRequest { id: id.to_string(), ..Default::default() };
         let found = context.client.all_payments(request).await.map_err(ApiError::of_client)?.pop();
         let found = found.filter(|own| own.route != Route::Provider.word() && own.currency == entry.currency.as_str());
-        let next = "record each part with 'payments receive --bank'";
+        let next = "record each part as a payment through the bank";
         let other = || ApiError::invalid(format!("payment {id} is not a bank payment in {}; {next}", entry.currency));
         payments.push(found.ok_or_else(other)?);
     }

@@ -11,6 +11,7 @@ use reckoner_cluster::routing::context::Context;
 use reckoner_cluster::routing::invoice_numbers::{BillMention, InvoiceNumbers};
 use reckoner_core::base::id::{AccountId, Slot};
 use reckoner_core::base::money::Money;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::time::{CycleId, HOUR, Timestamp};
 use reckoner_integrations::bank::span::{self, KnownSpan};
 use reckoner_ledger::bank::bank_entry::EntryStage;
@@ -226,7 +227,10 @@ async fn tasks_in(
     let list = move || {
         let mut reply = ListWorkReply::default();
         reply.tasks.extend(is_first.then(|| of_cluster(state.commerce())).into_iter().flatten());
-        reply.tasks.extend((is_first && numbers::is_blocking(&context)).then(|| task("numbering", "", PAUSED)));
+        reply.tasks.extend(
+            (is_first && numbers::is_blocking(&context))
+                .then(|| with_steps(task("numbering", "", PAUSED), &[NextStep::ResumeNumbering])),
+        );
         for slot in slots {
             reply.next_page_token = token_after(slot);
             let Some(data) = view.slot(slot) else { continue };
@@ -256,30 +260,42 @@ fn task(kind: &str, subject: impl Into<String>, detail: impl Into<String>) -> Ta
     Task { kind: kind.to_owned(), subject: subject.into(), detail: detail.into(), ..Task::default() }
 }
 
+fn with_steps(task: Task, steps: &[NextStep]) -> Task {
+    Task { next_steps: steps.iter().map(|step| step.name()).collect(), ..task }
+}
+
 fn of_unpriced((customer, cycle, series): (&AccountId, CycleId, u32)) -> Task {
     let detail = format!(
-        "the cycle was closed with {series} unpriced usage series; add the missing SKUs to its catalogue version and run \
-         'bills unpriced --issue', or run 'bills unpriced --cycle {cycle} --dismiss' to leave the usage uncharged. For \
-         a seller's service without an agreement, run 'bills void' with a contract that has the agreement"
+        "the cycle was closed with {series} unpriced usage series; add the missing SKUs to its catalogue version and \
+         issue the corrections, or dismiss the usage to leave it uncharged. For a seller's service without an \
+         agreement, void the bill with a contract that has the agreement"
     );
-    Task { customer: customer.to_string(), ..task("unpriced", cycle.to_string(), detail) }
+    Task {
+        customer: customer.to_string(),
+        ..with_steps(task("unpriced", cycle.to_string(), detail), &[NextStep::ListUnpriced, NextStep::VoidBill])
+    }
 }
 
 fn of_unbillable((customer, cycle, reason): (&AccountId, CycleId, &str)) -> Task {
     let detail = format!("the cycle's bills are held, because {reason}. They are tried again after each change");
-    Task { customer: customer.to_string(), ..task("unbillable", cycle.to_string(), detail) }
+    Task {
+        customer: customer.to_string(),
+        ..with_steps(task("unbillable", cycle.to_string(), detail), &[NextStep::IssueBills])
+    }
 }
 
 fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
-    let held = "payments, webhooks and emails are paused because the cluster was restored from a backup; run 'payments reconcile'";
+    let held = "payments, webhooks and emails are paused because the cluster was restored from a backup; reconcile the \
+         payments";
     let problems = commerce.problems().map(|own| {
         format!(
-            "{own}; fix the cause and run 'payments reconcile', or add --resume --despite to resume payments anyway"
+            "{own}; fix the cause and reconcile again, or reconcile with `resume` and `despite` to resume payments \
+             anyway"
         )
     });
     let gone = commerce.endpoints.iter().filter(|(_, own)| own.status == EndpointStatus::Gone);
     (commerce.is_held.then(|| held.to_owned()).into_iter().chain(problems))
-        .map(|detail| task("reconcile", "", detail))
+        .map(|detail| with_steps(task("reconcile", "", detail), &[NextStep::Reconcile]))
         .chain(span::gaps(&commerce.statements).into_iter().map(|own| {
             let detail = format!(
                 "a bank statement is missing before {}: its opening balance does not match the closing balance of any \
@@ -297,14 +313,10 @@ fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
         }))
         .chain(commerce.files.iter().filter(|(_, own)| !own.is_complete && own.creditor.is_some()).map(
             |(name, own)| {
-                let flag = if own.is_paybacks { " --paybacks" } else { "" };
-                task(
-                    "bank_file",
-                    name,
-                    format!(
-                        "the SEPA file is incomplete; if its creation was interrupted, repeat 'bank file {name}{flag}'"
-                    ),
-                )
+                let kind = if own.is_paybacks { "paybacks" } else { "debits" };
+                let detail =
+                    format!("the SEPA file of {kind} is incomplete; if its creation was interrupted, create it again");
+                with_steps(task("bank_file", name, detail), &[NextStep::CreateBankFile])
             },
         ))
         .chain(gone.map(|(name, _)| {
@@ -322,11 +334,12 @@ fn of_payers(context: &Context, view: &View, data: &SlotData, now: Timestamp) ->
     for key in data.books.queued(Queue::Work, now) {
         let books = view.payer_books(data, key, (context.catalogues.as_ref(), now))?;
         let all = books.payer.tasks(books.payer.terms_of(&books.catalogue.terms), books.today);
-        for (kind, subject, detail) in all.iter().filter(|own| own.0 <= books.today).map(|own| own.1.words(&key.1)) {
+        for (_, exception) in all.iter().filter(|(day, _)| *day <= books.today) {
+            let (kind, subject, detail) = exception.words(&key.1);
             tasks.push(Task {
                 customer: books.customer.to_string(),
                 payer: key.1.to_string(),
-                ..task(kind, subject, detail)
+                ..with_steps(task(kind, subject, detail), exception.next_steps())
             });
         }
     }
@@ -339,10 +352,13 @@ fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Op
     let waiting = data.books.queued(Queue::BankFile, now).filter_map(|key| data.books.payer(key));
     let waiting = waiting.flat_map(|payer| payer.unpack().payments).filter(|own| own.waits_for_file());
     let waiting: Vec<_> = waiting.map(|own| own.direction).collect();
-    for (direction, kind, flag) in [("in", "debits", ""), ("out", "paybacks", " --paybacks")] {
+    for (direction, kind, flag) in [("in", "debits", ""), ("out", "paybacks", " with `paybacks`")] {
         if waiting.iter().any(|own| own.word() == direction) {
-            let detail = format!("{kind} wait for a file; use 'bank file NAME{flag}' and give it to the bank");
-            tasks.push((Some(direction.to_owned()), task("bank_file", kind, detail)));
+            let detail = format!("{kind} wait for a file; create one{flag}, and give it to the bank");
+            tasks.push((
+                Some(direction.to_owned()),
+                with_steps(task("bank_file", kind, detail), &[NextStep::CreateBankFile]),
+            ));
         }
     }
 
@@ -359,19 +375,18 @@ fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Op
                 continue;
             }
             (_, EntryStage::Undoing) => {
-                "a request to undo the match of this bank statement entry was interrupted; run 'bank place --undo' \
-                 again"
-                    .to_owned()
+                "a request to undo the match of this bank statement entry was interrupted; undo it again".to_owned()
             }
             (Some(own), _) => format!(
-                "the matching of this bank statement entry was interrupted; import the statement again, or use 'bank \
-                 place' to match the entry to {own}"
+                "the matching of this bank statement entry was interrupted; import the statement again, or match the \
+                 entry to {own}"
             ),
-            (None, _) if entry.amount < Money::ZERO => "use 'bank place', with --customer if it is a refund".to_owned(),
-            (None, _) => "use 'bank place'".to_owned(),
+            (None, _) if entry.amount < Money::ZERO => "match it by hand, to a customer if it is a refund".to_owned(),
+            (None, _) => "match it by hand".to_owned(),
         };
         let detail = format!("{amount} of {} ({}); {next}", entry.day, entry.text);
-        tasks.push((None, task("unplaced", &*entry.id, detail)));
+        let step = if entry.stage == EntryStage::Undoing { NextStep::UndoBankMatch } else { NextStep::MatchBankEntry };
+        tasks.push((None, with_steps(task("unplaced", &*entry.id, detail), &[step])));
     }
 
     for (listing, _, obstacle) in data.books.sales.pending() {
@@ -383,8 +398,8 @@ fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Op
         tasks.push((Some(mark), task("seller", seller.as_str(), detail)));
     }
     if !data.books.failed_mail.all().is_empty() {
-        let detail = "some emails to customers could not be sent; see 'mail list'";
-        tasks.push((Some("mail".to_owned()), task("mail", "", detail)));
+        let detail = "some emails to customers could not be sent; retry or dismiss each of them";
+        tasks.push((Some("mail".to_owned()), with_steps(task("mail", "", detail), &[NextStep::ListFailedMail])));
     }
     if let Some(failure) = data.books.feed.lanes.get(&MAIL_LANE).and_then(|lane| lane.failure.as_ref()) {
         let detail = format!("the SMTP server accepts no email: {}; the emails are kept and retried", failure.why);
@@ -403,9 +418,8 @@ fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Op
         }
         for (number, at) in &lane.aside {
             let id = format!("evt_{}_{}_{number}", data.slot, commerce.generation(*at));
-            let detail =
-                format!("endpoint {name} keeps rejecting this event; fix the receiver, then run 'endpoints replay'");
-            tasks.push((None, task("set_aside", id, detail)));
+            let detail = format!("endpoint {name} keeps rejecting this event; fix the receiver, then replay the event");
+            tasks.push((None, with_steps(task("set_aside", id, detail), &[NextStep::ReplayEvents])));
         }
     }
     tasks

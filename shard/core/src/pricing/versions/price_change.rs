@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::base::next_step::NextStep;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
 use crate::pricing::document::CatalogueDocument;
@@ -94,17 +95,17 @@ impl PriceChange {
         }
         if price != *id && skus.iter().filter(|sku| sku.price.as_ref() == Some(&price)).count() > 1 {
             let detail = format!(
-                "SKU {id} shares price {price} with other SKUs; name {price} to change all of them, or give the SKU its \
-                 own price in the catalogue"
+                "SKU {id} shares price {price} with other SKUs; name {price} to change all of them, or give the SKU \
+                 its own price in the catalogue"
             );
             return Err(Refusal::new(Reason::InvalidValue, detail));
         }
         prices.iter_mut().find(|declared| declared.id == price).ok_or_else(|| {
             let detail = format!(
-                "the version of catalogue '{name}' from {effective} has no SKU or price '{id:.128}'; check the id with \
-                 'catalogue show'"
+                "the version of catalogue '{name}' from {effective} has no SKU or price '{id:.128}'; check the id in \
+                 the catalogue"
             );
-            Refusal::new(Reason::NotFound, detail)
+            Refusal::new(Reason::NotFound, detail).with_next_step(NextStep::ShowCatalogue)
         })
     }
 }

@@ -7,6 +7,7 @@ use futures::future::try_join_all;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 use reckoner_core::base::id::AccountId;
+use reckoner_core::base::refusal::Reason;
 use reckoner_core::base::time::{CycleId, Timestamp};
 use reckoner_sdk::client::Client;
 use reckoner_sdk::proto::{
@@ -105,12 +106,21 @@ pub async fn spend_and_refund(world: &World, random: &mut SmallRng) -> turmoil::
             None => sleep(Duration::from_millis(100)).await,
         }
     };
-    let (cycle, start) = (purchase.cycle.parse()?, Timestamp(purchase.issued_at_ns.unwrap_or_default()));
+    let (cycle, start) = (purchase.cycle.parse::<CycleId>()?, Timestamp(purchase.issued_at_ns.unwrap_or_default()));
     let record = serde_json::json!({
         "id": name, "account": name, "service": "api", "usage_type": "storage", "quantity": "100", "start": start,
     });
     push(client, &serde_json::from_value(record)?).await?;
-    while insist(async || client.issue(&customer, cycle).await).await?.state != "issued" {}
+    loop {
+        match insist(async || client.issue(&customer, cycle).await).await {
+            Ok(reply) if reply.state == "issued" => break,
+            // The month has ended between the sign-up and the top-up.
+            Err(error) if error.reason() == Some(Reason::CycleNotOpen) => {
+                insist(async || client.close(&customer, cycle.previous()).await).await?;
+            }
+            reply => drop(reply?),
+        }
+    }
 
     let number = bills().await?.into_iter().find(|bill| bill.kind == "interim").ok_or("no bill has the usage")?.number;
     let [amount, reason, reference] = ["30", "outage", "outage"].map(str::to_owned);

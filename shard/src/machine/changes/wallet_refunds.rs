@@ -25,7 +25,7 @@ impl View {
         blobs: &dyn Blobs,
     ) -> Result<(Option<Money>, Option<Command>), Refusal> {
         let (root, row) = (&billed.root, self.root_row(&billed.root)?);
-        let (calendar, now) = (&row.hierarchy.calendar, row.hierarchy.calendar.local(now));
+        let (calendar, now) = (&row.hierarchy.calendar, row.hierarchy.calendar.local(now.max(self.stamp)));
         let clauses = |cycle: CycleId| {
             let contract = row.contract_at(cycle).map(|version| version.compile()).transpose()?;
             Ok::<_, Refusal>(

@@ -48,6 +48,8 @@ pub async fn unspent(
     if prepayments.is_empty() {
         return Ok(Vec::new());
     }
+    // This node's clock can be behind the leader's, which has dated the purchase and the usage.
+    let now = now.max(view.stamp);
     let view = &history::recalled(resources, view, root, |carried| carried.until > cycle).await?;
     let (cycles, usage) = (view.cycles(root)?, UnbilledUsage { held: view.held_usage(root, now)?, has_late: true });
     let current = current_cycle(view, root, now)?;

@@ -117,9 +117,10 @@ pub struct StatementFile {
 pub fn read(xml: &str) -> Result<StatementFile, String> {
     let document = Document::read(xml)
         .map_err(|why| format!("{why}; download the statement from the bank again, in the format camt.053"))?;
-    let statements = document.root.all("BkToCstmrStmt/Stmt");
+    let statements = document.root().all("BkToCstmrStmt/Stmt");
     if statements.is_empty() {
-        let what = if document.root.first("BkToCstmrStmt").is_some() { "empty".into() } else { document.description() };
+        let what =
+            if document.root().first("BkToCstmrStmt").is_some() { "empty".into() } else { document.description() };
         return Err(format!("the file is {what}, not a bank statement; ask the bank for a camt.053 file"));
     }
 
@@ -171,12 +172,12 @@ impl KeyMaker<'_> {
     }
 }
 
-fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), String> {
+fn read_statement(statement: Element, file: &mut StatementFile) -> Result<(), String> {
     let account = statement.text("Acct/Id/IBAN").or(statement.text("Acct/Id/Othr/Id"));
     let account = &account.ok_or("the account is missing")?.replace(' ', "").to_ascii_uppercase();
     let (opening, closing) = balances(statement);
     let any = opening.or(closing).ok_or("there is no opening balance (OPBD or PRCD) and no closing balance (CLBD)")?;
-    let currency = statement.text("Acct/Ccy").or_else(|| any.first("Amt")?.currency.as_deref());
+    let currency = statement.text("Acct/Ccy").or_else(|| any.first("Amt")?.currency());
     let currency = currency.filter(|code| code.len() == 3 && code.bytes().all(|byte| byte.is_ascii_uppercase()));
     let currency = currency.ok_or("the bank account has no valid currency code, such as EUR")?;
     let closed_on = closing.and_then(|own| read_day(own.text("Dt/Dt").or(own.text("Dt/DtTm"))?).ok());
@@ -185,7 +186,7 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
     let mut booked = statement.all("Ntry");
     booked.retain(|entry| entry.text("Sts/Cd").or(entry.text("Sts")) == Some("BOOK"));
     let mut mornings: BTreeMap<Date, i128> = BTreeMap::new();
-    for entry in &booked {
+    for &entry in &booked {
         let sum = read_sum(entry, currency)?;
         *mornings.entry(sum.day).or_default() += sum.amount;
     }
@@ -235,10 +236,10 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
 }
 
 /// The opening and the closing balance. The parts of a split statement have interim balances (ITBD) where they meet.
-fn balances<'a>(statement: &'a Element<'a>) -> (Option<&'a Element<'a>>, Option<&'a Element<'a>>) {
+fn balances(statement: Element<'_>) -> (Option<Element<'_>>, Option<Element<'_>>) {
     let of_type = |code| statement.all("Bal").into_iter().filter(move |own| own.text("Tp/CdOrPrtry/Cd") == Some(code));
     let (opening, closing) = (of_type("OPBD").chain(of_type("PRCD")).next(), of_type("CLBD").next());
-    let mut interim: Vec<&Element> = of_type("ITBD").collect();
+    let mut interim: Vec<Element> = of_type("ITBD").collect();
     // By itself, an interim balance could be either.
     if opening.is_none() && closing.is_none() && interim.len() < 2 {
         return (None, None);
@@ -248,9 +249,9 @@ fn balances<'a>(statement: &'a Element<'a>) -> (Option<&'a Element<'a>>, Option<
 }
 
 /// Reads the amount of a balance or an entry, which must be in the account's currency.
-fn signed_amount(element: &Element, currency: &str) -> Result<i128, String> {
+fn signed_amount(element: Element, currency: &str) -> Result<i128, String> {
     let amount = read_amount(element.required("Amt")?)?;
-    let stated = element.first("Amt").and_then(|amount| amount.currency.as_deref()).unwrap_or("no currency");
+    let stated = element.first("Amt").and_then(|amount| amount.currency()).unwrap_or("no currency");
     if stated != currency {
         return Err(format!("currencies are mixed: {} is in {}, not {currency}", amount_text(amount), cut(stated, 20)));
     }
@@ -260,7 +261,7 @@ fn signed_amount(element: &Element, currency: &str) -> Result<i128, String> {
         })?)
 }
 
-fn sign(element: &Element) -> Option<i128> {
+fn sign(element: Element) -> Option<i128> {
     match element.text("CdtDbtInd")? {
         "CRDT" => Some(1),
         "DBIT" => Some(-1),
@@ -269,13 +270,13 @@ fn sign(element: &Element) -> Option<i128> {
 }
 
 /// Reads an amount that may be absent. One in another currency counts as absent.
-fn optional_amount(element: &Element, path: &str, currency: &str) -> Result<Option<i128>, String> {
-    let amount = element.first(path).filter(|amount| amount.currency.as_deref() == Some(currency));
+fn optional_amount(element: Element, path: &str, currency: &str) -> Result<Option<i128>, String> {
+    let amount = element.first(path).filter(|amount| amount.currency() == Some(currency));
     amount.map(|amount| read_amount(amount.content())).transpose()
 }
 
 /// Reads an entry as its transactions or as one sum, never as both.
-fn read_entry(entry: &Element, currency: &str, keys: &mut KeyMaker) -> Result<Vec<StatementEntry>, String> {
+fn read_entry(entry: Element, currency: &str, keys: &mut KeyMaker) -> Result<Vec<StatementEntry>, String> {
     let sum = read_sum(entry, currency)?;
     let (day, amount) = (sum.day, sum.amount);
     let details = entry.all("NtryDtls/TxDtls");
@@ -300,12 +301,14 @@ fn read_entry(entry: &Element, currency: &str, keys: &mut KeyMaker) -> Result<Ve
 
     // Whoever sends a transfer chooses its ids, so they prove nothing even where they look like ours.
     let is_transfer =
-        |own: &Element| own.text("BkTxCd/Domn/Fmly/Cd").is_some_and(|own| TRANSFER_FAMILIES.contains(&own));
+        |own: Element| own.text("BkTxCd/Domn/Fmly/Cd").is_some_and(|own| TRANSFER_FAMILIES.contains(&own));
     let has_details = parts.len() >= details.len();
     let is_whole = parts.len() == 1;
     for (at, part) in parts.iter_mut().enumerate() {
         let is_incoming = part.amount > 0 && part.return_code.is_none();
-        if is_incoming && (is_transfer(entry) || (has_details && details.get(at).is_some_and(|own| is_transfer(own)))) {
+        if is_incoming
+            && (is_transfer(entry) || (has_details && details.get(at).is_some_and(|detail| is_transfer(*detail))))
+        {
             (part.end_to_end, part.batch) = (None, None);
             continue;
         }
@@ -322,7 +325,7 @@ fn read_entry(entry: &Element, currency: &str, keys: &mut KeyMaker) -> Result<Ve
 }
 
 /// Reads what an entry says without its details.
-fn read_sum(entry: &Element, currency: &str) -> Result<StatementEntry, String> {
+fn read_sum(entry: Element, currency: &str) -> Result<StatementEntry, String> {
     let amount = signed_amount(entry, currency)?;
     let day = ["BookgDt/Dt", "BookgDt/DtTm", "ValDt/Dt", "ValDt/DtTm"].iter().find_map(|path| entry.text(path));
     let mut sum = StatementEntry {
@@ -352,7 +355,7 @@ fn read_sum(entry: &Element, currency: &str) -> Result<StatementEntry, String> {
 }
 
 /// Some banks describe a whole batch in one `TxDtls`, or show only one transaction of many.
-fn stands_for_batch(entry: &Element, detail: &Element) -> bool {
+fn stands_for_batch(entry: Element, detail: Element) -> bool {
     match entry.text("NtryDtls/Btch/NbOfTxs").and_then(|count| count.parse::<u64>().ok()) {
         Some(2..) => true,
         _ => usable(detail.text("Refs/EndToEndId")).is_none() && batch(entry, &[detail]).is_some(),
@@ -360,7 +363,7 @@ fn stands_for_batch(entry: &Element, detail: &Element) -> bool {
 }
 
 /// The one `PmtInfId` that an entry names. A sum over several batches has none.
-fn batch(entry: &Element, details: &[&Element]) -> Option<String> {
+fn batch(entry: Element, details: &[Element]) -> Option<String> {
     let of_batches = entry.all("NtryDtls/Btch/PmtInfId").into_iter().map(|id| Some(id.content()));
     let mut ids = of_batches.chain(details.iter().map(|detail| detail.text("Refs/PmtInfId"))).filter_map(usable);
     let id = ids.next()?;
@@ -368,9 +371,9 @@ fn batch(entry: &Element, details: &[&Element]) -> Option<String> {
 }
 
 /// Adds to a sum what its details say about all of it.
-fn with_details(mut sum: StatementEntry, entry: &Element, details: &[&Element]) -> StatementEntry {
+fn with_details(mut sum: StatementEntry, entry: Element, details: &[Element]) -> StatementEntry {
     sum.batch = batch(entry, details);
-    if let Some(codes) = details.iter().map(|detail| return_code(detail)).collect::<Option<Vec<_>>>()
+    if let Some(codes) = details.iter().map(|detail| return_code(*detail)).collect::<Option<Vec<_>>>()
         && let Some(first) = codes.first()
     {
         sum.return_code = Some(if codes.iter().all(|code| code == first) { first.clone() } else { String::new() });
@@ -378,19 +381,19 @@ fn with_details(mut sum: StatementEntry, entry: &Element, details: &[&Element]) 
 
     // A payer's own transfer may bear the payer's batch id; its name and text must survive that.
     if let [detail] = details {
-        sum.party = party(detail, &sum);
-        (sum.text, sum.unbroken) = remittance(detail).unwrap_or((sum.text, sum.unbroken));
+        sum.party = party(*detail, &sum);
+        (sum.text, sum.unbroken) = remittance(*detail).unwrap_or((sum.text, sum.unbroken));
     }
     sum
 }
 
 /// The transactions of an entry, if there are several and their amounts add up to it, with or without stated charges.
-fn split(entry: &Element, details: &[&Element], sum: &StatementEntry) -> Result<Option<Vec<StatementEntry>>, String> {
+fn split(entry: Element, details: &[Element], sum: &StatementEntry) -> Result<Option<Vec<StatementEntry>>, String> {
     if details.len() < 2 {
         return Ok(None);
     }
     let mut parts = Vec::new();
-    for detail in details {
+    for &detail in details {
         let amount = |path| optional_amount(detail, path, &sum.currency);
         let amount = amount("Amt")?.or(amount("AmtDtls/TxAmt/Amt")?).or(amount("AmtDtls/InstdAmt/Amt")?);
         let Some(amount) = amount else { return Ok(None) };
@@ -399,7 +402,8 @@ fn split(entry: &Element, details: &[&Element], sum: &StatementEntry) -> Result<
     }
 
     let lacks = parts.iter().map(|part| part.amount).sum::<i128>() - sum.amount;
-    let charges: Vec<i128> = details.iter().map(|own| stated_charges(own, &sum.currency)).collect::<Result<_, _>>()?;
+    let charges: Vec<i128> =
+        details.iter().map(|detail| stated_charges(*detail, &sum.currency)).collect::<Result<_, _>>()?;
     match () {
         () if lacks == 0 => (),
         () if lacks == charges.iter().sum::<i128>() => {
@@ -416,7 +420,7 @@ fn split(entry: &Element, details: &[&Element], sum: &StatementEntry) -> Result<
     Ok(Some(parts))
 }
 
-fn read_transaction(detail: &Element, sum: &StatementEntry, amount: i128) -> Result<StatementEntry, String> {
+fn read_transaction(detail: Element, sum: &StatementEntry, amount: i128) -> Result<StatementEntry, String> {
     let (text, unbroken) = remittance(detail).unwrap_or_else(|| (sum.text.clone(), sum.unbroken.clone()));
     let mut part = StatementEntry {
         amount,
@@ -433,7 +437,7 @@ fn read_transaction(detail: &Element, sum: &StatementEntry, amount: i128) -> Res
 }
 
 /// The charges within the amount of `part`, as `element` (its entry or its detail) shows them.
-fn read_fee(element: &Element, part: &StatementEntry) -> Result<i128, String> {
+fn read_fee(element: Element, part: &StatementEntry) -> Result<i128, String> {
     // The amount of the original payment tells for certain whether charges are included.
     let instructed = optional_amount(element, "AmtDtls/InstdAmt/Amt", &part.currency)?;
     let difference = instructed.map(|instructed| if part.amount < 0 { -instructed } else { instructed } - part.amount);
@@ -448,7 +452,7 @@ fn read_fee(element: &Element, part: &StatementEntry) -> Result<i128, String> {
 }
 
 /// Adds up `Chrgs`: version 2 repeats the element, version 8 has records and a total in it.
-fn stated_charges(element: &Element, currency: &str) -> Result<i128, String> {
+fn stated_charges(element: Element, currency: &str) -> Result<i128, String> {
     let mut sum = 0;
     for charges in element.all("Chrgs") {
         let records = charges.all("Rcrd");
@@ -464,7 +468,7 @@ fn stated_charges(element: &Element, currency: &str) -> Result<i128, String> {
 }
 
 /// Whether an entry or a detail is a return, and with which code.
-fn return_code(element: &Element) -> Option<String> {
+fn return_code(element: Element) -> Option<String> {
     let returned = element.first("RtrInf").is_some()
         || matches!(element.text("RvslInd"), Some("true" | "1"))
         || element.text("BkTxCd/Domn/Fmly/SubFmlyCd").is_some_and(|code| RETURN_FAMILIES.contains(&code));
@@ -472,13 +476,13 @@ fn return_code(element: &Element) -> Option<String> {
 }
 
 /// The other party's name. In a return the parties have the roles of the original payment.
-fn party(detail: &Element, part: &StatementEntry) -> String {
+fn party(detail: Element, part: &StatementEntry) -> String {
     let role = if (part.amount >= 0) == part.return_code.is_none() { "RltdPties/Dbtr" } else { "RltdPties/Cdtr" };
     joined(detail.first(role).and_then(|party| party.text("Nm").or(party.text("Pty/Nm"))), NAME_BYTES_MAX)
 }
 
 /// Joins the remittance texts. A long text is cut before the structured references are, since those name the bills.
-fn remittance(detail: &Element) -> Option<(String, Vec<String>)> {
+fn remittance(detail: Element) -> Option<(String, Vec<String>)> {
     let texts = |path| detail.all(path).into_iter().map(Element::content);
     let references = joined(texts("RmtInf/Strd/CdtrRefInf/Ref").chain(texts("RmtInf/Strd/RfrdDocInf/Nb")), 250);
     let room = TEXT_BYTES_MAX - if references.is_empty() { 0 } else { references.len() + 1 };
@@ -491,7 +495,7 @@ fn remittance(detail: &Element) -> Option<(String, Vec<String>)> {
     (!text.is_empty()).then(|| (text, others.collect()))
 }
 
-fn unbroken(element: &Element, path: &str) -> Vec<String> {
+fn unbroken(element: Element, path: &str) -> Vec<String> {
     let readings = free_text::unbroken(element.all(path).into_iter().map(Element::untrimmed));
     readings.iter().map(|own| joined([own.as_str()], TEXT_BYTES_MAX)).collect()
 }

@@ -294,10 +294,10 @@ fn read_file(xml: &str) -> Result<(String, FileKind, Vec<BankOrder>), String> {
     let document = Document::read(xml)?;
     let mut kinds = [FileKind::Debits, FileKind::Paybacks].into_iter();
     let kind = kinds
-        .find(|kind| Vocabulary::of(*kind).message == document.message)
+        .find(|kind| Vocabulary::of(*kind).message == document.message())
         .ok_or_else(|| format!("the file is {}, not pain.008.001.08 or pain.001.001.09", document.description()))?;
     let words = Vocabulary::of(kind);
-    let body = document.root.first(words.body).ok_or_else(|| format!("the file has no `{}` element", words.body))?;
+    let body = document.root().first(words.body).ok_or_else(|| format!("the file has no `{}` element", words.body))?;
 
     // Every batch bears the file's name and its own day.
     let (mut name, mut orders) = (None, Vec::new());
@@ -327,7 +327,7 @@ fn read_file(xml: &str) -> Result<(String, FileKind, Vec<BankOrder>), String> {
     Ok((name.ok_or("the file contains no payments")?, kind, orders))
 }
 
-fn read_order(order: &Element, words: &Vocabulary, day: Date) -> Result<BankOrder, String> {
+fn read_order(order: Element, words: &Vocabulary, day: Date) -> Result<BankOrder, String> {
     let mandate = match order.first("DrctDbtTx/MndtRltdInf") {
         Some(mandate) => Some((mandate.required("MndtId")?.into(), read_day(mandate.required("DtOfSgntr")?)?)),
         None => None,

@@ -1,5 +1,5 @@
 //! Statements that come again: under another id, in another form, or with another date. Where one may as well be a
-//! further statement, only a person knows, and it is refused until `--further` says so. Which entries are new in the
+//! further statement, only a person knows, and it is refused until `further` says so. Which entries are new in the
 //! statements that pass is the matter of `day_layout`.
 
 use std::collections::BTreeMap;

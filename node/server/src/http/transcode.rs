@@ -307,14 +307,13 @@ struct Outcome {
 
 /// The status is the worst that the answer says.
 fn response_of(parts: &Parts, call: &Call, answer: Bytes, form: ReplyForm) -> Result<Response, Status> {
-    if let ReplyForm::Csv = form {
-        let answer = forward::decode(call, answer)?;
-        let (csv, positions) = (json_out::csv(&answer).unwrap_or_default(), json_out::positions(&answer));
-        return Ok(body::respond(parts, StatusCode::OK, "text/csv; charset=utf-8; header=present", csv, &positions));
-    }
     let message = call.method.output();
     let (mut text, positions) =
         json_writer::write(&message, &answer).ok_or_else(|| Status::internal("the response cannot be read"))?;
+    if let ReplyForm::Csv = form {
+        let csv = json_out::csv(&message, &text).unwrap_or_default();
+        return Ok(body::respond(parts, StatusCode::OK, "text/csv; charset=utf-8; header=present", csv, &positions));
+    }
     if let ReplyForm::Page(page) = form {
         let mut reply = serde_json::from_slice(&text).map_err(|error| Status::internal(error.to_string()))?;
         page.cut(&mut reply);

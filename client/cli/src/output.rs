@@ -9,7 +9,7 @@ use reckoner_files::source::finding::Finding;
 pub use reckoner_sdk::wording::count;
 use serde::Serialize;
 
-use super::table::{layout, wrap};
+use super::table::layout;
 
 /// The form of data on stdout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -54,18 +54,15 @@ impl Out {
     /// Prints a table for people that folds its texts to the page, also in a pipe. They may come from strangers.
     pub fn folded_table(&self, header: &[&str], right: &[usize], mut rows: Vec<Vec<String>>) {
         rows.iter_mut().flatten().for_each(|cell| *cell = printable(cell));
-
-        // Rows that do not fit side by side come as sentences, in which a long text is still one line.
-        let width = page_width();
-        layout(header, right, &rows, Some(width)).lines().for_each(|line| self.line(&wrap(line, width)));
+        self.line(&layout(header, right, &rows, Some(page_width())));
     }
 
     /// Prints for people a line of short facts, and under it sentences that a column would squeeze.
     pub fn paragraph(&self, facts: &[&str], text: &str) {
         let facts: Vec<&str> = facts.iter().copied().filter(|fact| !fact.is_empty()).collect();
-        let width = page_width();
-        self.line(&wrap(&printable(&facts.join("  ")), width));
-        wrap(&printable(text), width.saturating_sub(4).max(1)).lines().for_each(|own| self.line(&format!("    {own}")));
+        let page = textwrap::Options::new(page_width()).word_splitter(textwrap::WordSplitter::NoHyphenation);
+        self.line(&textwrap::fill(&printable(&facts.join("  ")), &page));
+        self.line(&textwrap::fill(&printable(text), page.initial_indent("    ").subsequent_indent("    ")));
     }
 
     /// Prints a line of data for people; nothing in JSON form.

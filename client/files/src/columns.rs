@@ -3,7 +3,7 @@
 use csv::StringRecord;
 use reckoner_sdk::record_text::RecordTexts;
 
-use super::table::cells::{Role, cell, check_intact, may_be_damaged};
+use super::table::cells::{PROPERTIES, Role, cell, check_intact, may_be_damaged};
 use super::table::headings::{FieldNames, listed};
 use super::table::reader::TableReader;
 
@@ -14,9 +14,6 @@ pub const FIELDS: [&str; 11] =
 const NEEDED: [&str; 5] = ["account", "service", "usage_type", "quantity", "start"];
 /// What the column of an attribute begins with.
 pub const ATTRIBUTE: &str = "attributes.";
-/// The field that holds a JSON object for the usage archive.
-#[doc(hidden)]
-pub const PROPERTIES: &str = "properties";
 
 /// `FIELD=COLUMN`: a field is in a column with another name, or has a value that all records get.
 #[derive(Clone, Debug, PartialEq, Eq)]

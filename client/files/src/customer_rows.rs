@@ -90,7 +90,6 @@ fn assignment(text: &str) -> Result<ColumnName, String> {
 }
 
 impl ImportOptions {
-    #[doc(hidden)]
     pub fn open(&self, path: &Path) -> Result<Input, Error> {
         OpenInput::new(path)?.read_table(&self.table)
     }

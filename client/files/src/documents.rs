@@ -2,12 +2,10 @@
 //! What a document means is the domain's matter.
 
 pub mod clauses;
-#[doc(hidden)]
 pub mod partition;
 pub mod schema;
 pub(crate) mod shared_terms;
 pub mod standard;
-#[doc(hidden)]
 pub mod unrated;
 pub mod zones;
 
@@ -212,7 +210,6 @@ pub fn read_files(files: &[PathBuf]) -> Result<(Vec<SourceDocument>, Vec<Finding
 }
 
 /// The content of some files.
-#[doc(hidden)]
 pub struct Folder {
     pub documents: Vec<SourceDocument>,
     pub partition: Option<PartitionDocument>,
@@ -220,7 +217,6 @@ pub struct Folder {
 }
 
 /// [`read_files`], which also returns the partition.
-#[doc(hidden)]
 pub fn read_folder(files: &[PathBuf]) -> Result<Folder, Error> {
     let sources = files.iter().map(|file| load(file)).collect::<Result<Vec<_>, _>>()?;
     let partition = match partition::find(&sources) {
@@ -248,7 +244,6 @@ pub fn read_folder(files: &[PathBuf]) -> Result<Folder, Error> {
 }
 
 /// Reads a YAML file that holds one list. A file without content is an empty list.
-#[doc(hidden)]
 pub fn read_list<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Vec<T>, Error> {
     let source = load(path)?;
     let lists = parse(&source)

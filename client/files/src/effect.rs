@@ -83,7 +83,6 @@ pub fn bundle_of(
 }
 
 /// A proposed contract as the cluster would store it, with the grants of the `stored` one.
-#[doc(hidden)]
 pub fn with_grants(
     mut proposed: ContractDocument,
     stored: Option<&ContractDocument>,
@@ -181,7 +180,6 @@ fn causes(pair: [&[BillBody]; 2]) -> Vec<EffectCause> {
 }
 
 /// What bills come to by the price, pool, subscription or clause that made their lines.
-#[doc(hidden)]
 pub fn by_maker(bodies: &[BillBody]) -> BTreeMap<String, Money> {
     let mut sums = BTreeMap::new();
     for line in bodies.iter().flat_map(|body| &body.lines) {
@@ -202,7 +200,6 @@ fn maker(line: &Line) -> String {
     }
 }
 
-#[doc(hidden)]
 pub fn add(sums: &mut BTreeMap<String, Money>, what: String, amount: Money) {
     // Bills were summed without overflow when they were made, so parts of them can be.
     sums.entry(what).or_default().0 += amount.0;

@@ -10,7 +10,6 @@ use reckoner_sdk::error::Error;
 use super::table::decode::{document_text, table_text, xml_text};
 use super::table::json_array;
 use super::table::options::TableOptions;
-#[doc(hidden)]
 pub use super::table::parquet::convert::FolderFile;
 use super::table::parquet::convert::folder_to_csv;
 use super::table::source::Source;
@@ -112,12 +111,11 @@ impl OpenInput {
 }
 
 /// How many bytes of a byte-order mark come before the text; an error where it is no text in UTF-8.
-pub fn text_begins(beginning: &[u8]) -> Result<usize, String> {
+fn text_begins(beginning: &[u8]) -> Result<usize, String> {
     let refused = |what: &str, next: &str| Err(format!("the file is {what}; {next}"));
-    let utf16 = || refused("UTF-16, not UTF-8", "save the file as UTF-8, or convert it: iconv -f UTF-16 -t UTF-8 FILE");
     match beginning {
         [0xEF, 0xBB, 0xBF, ..] => Ok(3),
-        [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] | [0, _, ..] | [_, 0, ..] => utf16(),
+        [0, ..] | [_, 0, ..] => refused("not UTF-8 text", "save it as UTF-8"),
         [0x1F, 0x8B, ..] => refused("compressed", "decompress it: gunzip -c FILE | reckoner ... -f -"),
         [0x28, 0xB5, 0x2F, 0xFD, ..] => refused("compressed", "decompress it: zstd -dc FILE | reckoner ... -f -"),
         [b'P', b'K', 3, 4, ..] => refused(
@@ -138,13 +136,11 @@ impl Input {
     }
 
     /// The files of a folder, in the order of their rows.
-    #[doc(hidden)]
     pub fn files(&self) -> &[FolderFile] {
         &self.files
     }
 
     /// The rows of one of [`Input::files`], under the header of the whole folder.
-    #[doc(hidden)]
     pub fn rows_of(&self, file: &FolderFile) -> Result<Input, Error> {
         let text = file.text(&self.bytes).map_err(|why| self.failed(&why))?;
         Input::new(format!("{}/{}", self.name.trim_end_matches('/'), file.name), text, Vec::new())
@@ -177,7 +173,6 @@ impl Input {
 
     /// The bytes that identify the input: all of a text, including a byte-order mark, or the identity text of a
     /// converted file.
-    #[doc(hidden)]
     pub fn bytes(&self) -> impl BufRead + use<> {
         BufReader::with_capacity(BUFFER_BYTES, self.bytes.identity.as_deref().unwrap_or(&self.bytes).reader())
     }
@@ -279,8 +274,8 @@ mod tests {
         check(b"{}", Ok("{}"));
         check(b"\xEF\xBB\xBF{}", Ok("{}"));
         check(b"\xFF\xFE{\0}\0", Ok("{}"));
-        check(b"{\0}\0", Ok("{}"));
-        check(b"\0{\0}", Ok("{}"));
+        check(b"{\0}\0", Err("not UTF-8"));
+        check(b"\0{\0}", Err("not UTF-8"));
         check(b"\xFF\xFE{\0\0\xD8", Err("line 1 is not valid UTF-16"));
         check(b"\x1F\x8B\x08", Err("gzip file is damaged"));
         check(b"PK\x03\x04", Err("CSV"));

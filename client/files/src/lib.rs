@@ -1,6 +1,5 @@
 //! Reads and checks Reckoner's files: YAML documents, usage tables, price lists, exported bills and backups.
 
-#[doc(hidden)]
 pub mod archive;
 pub mod backup;
 pub mod bundle;
@@ -13,19 +12,15 @@ pub mod draft_dates;
 pub mod effect;
 pub mod import;
 pub mod input;
-#[doc(hidden)]
 pub mod journal_tables;
 pub mod mapping;
-#[doc(hidden)]
 pub mod old_bill;
-#[doc(hidden)]
 pub mod originals;
 pub mod reference_rates;
 pub mod replay;
 pub mod rows;
 pub mod source;
 pub mod table;
-#[doc(hidden)]
 pub mod tax_table;
 pub mod usage;
 pub mod yaml;

@@ -28,7 +28,6 @@ use super::table::source::{Source, SourceReader};
 pub const PRODUCER: &str = "usage-push";
 
 /// The beginning of the producer names under which files without ids are sent.
-#[doc(hidden)]
 pub const FILE_PRODUCER_PREFIX: &str = "file-";
 
 /// A longer line is no usage record; it is refused without keeping it in memory.
@@ -140,7 +139,6 @@ impl UsageReader {
     }
 
     /// Rejects the records that could come again under another id, and would then count twice.
-    #[doc(hidden)]
     pub fn deduplicated_by_id(mut self) -> UsageReader {
         self.checks_ids = true;
         self.mappers.iter_mut().for_each(|mapper| mapper.rejects_padded_ids = true);
@@ -199,7 +197,6 @@ impl UsageReader {
     }
 
     /// The same for a caller that sends the ids of `unique` meters.
-    #[doc(hidden)]
     pub fn read_texts<T>(
         &mut self,
         take: impl FnOnce(RowTexts<'_>) -> Result<T, String>,
@@ -248,7 +245,6 @@ impl UsageReader {
     }
 
     /// Skips rows of a table as long as they have an id, without reading their other cells. Returns their number.
-    #[doc(hidden)]
     pub fn skip_rows_with_ids(&mut self) -> Result<u64, Error> {
         let mut count = 0;
         while let (Rows::Table(table), 1, 1, false) = (&mut self.rows, self.mappers.len(), self.next_mapper, self.over)
@@ -266,13 +262,11 @@ impl UsageReader {
     }
 
     /// Whether the table is a workbook or Parquet.
-    #[doc(hidden)]
     pub fn is_converted(&self) -> bool {
         matches!(&self.rows, Rows::Table(table) if table.reader.is_converted())
     }
 
     /// Whether any row has a dimension from a map or a merged cell. Release 0.2.0 read such a row without it.
-    #[doc(hidden)]
     pub fn has_filled_in_dimensions(mut self) -> bool {
         let Rows::Table(table) = &mut self.rows else { return false };
         while table.reader.is_converted() && matches!(table.reader.next_row(), Ok(Some(_))) {
@@ -419,7 +413,6 @@ pub type RecordOrRefusal = Result<UsageRecord, (String, Refusal)>;
 pub type RowSink<'s> = &'s mut dyn FnMut(&str, Result<MaybeText<RecordView<'_>>, Refusal>);
 
 /// The same, with the row's checked properties.
-#[doc(hidden)]
 pub type RowAndPropertiesSink<'s> = &'s mut dyn FnMut(&str, Result<MaybeText<RecordView<'_>>, Refusal>, &str);
 
 /// Reads one JSON object as a record.
@@ -434,7 +427,6 @@ pub fn json_row(text: &str, mappers: &[RowMapper], take: RowSink<'_>) {
     json_row_and_properties(text, mappers, &mut |id, row, _| take(id, row));
 }
 
-#[doc(hidden)]
 pub fn json_row_and_properties(text: &str, mappers: &[RowMapper], take: RowAndPropertiesSink<'_>) {
     if !text.starts_with('{') {
         return reject(RowOutcome::unreadable(NOT_AN_OBJECT), take);
@@ -459,7 +451,6 @@ pub fn table_rows(text: &Source, options: &ReadOptions, most: usize, take: RowSi
     table_rows_and_properties(text, options, most, &mut |id, row, _| take(id, row))
 }
 
-#[doc(hidden)]
 pub fn table_rows_and_properties(
     text: &Source,
     options: &ReadOptions,

@@ -5,6 +5,5 @@ mod capture;
 pub mod check;
 mod contents;
 pub mod layout;
-#[doc(hidden)]
 pub mod repository;
 pub mod take;

@@ -60,7 +60,6 @@ impl Bundle {
     }
 
     /// The same file without voided bills, one-off invoices and their credit notes.
-    #[doc(hidden)]
     pub fn rated(mut self) -> Result<Bundle, Error> {
         let mut unrated = self.unrated(&self.bodies()?).into_iter();
         self.bills.retain(|_| unrated.next() == Some(false));

@@ -40,7 +40,6 @@ pub fn list_offsets(document: &mut HierarchyDocument) {
 }
 
 /// The calendar months in a zone, for a customer with that `first` cycle. Fails if the zone is not known.
-#[doc(hidden)]
 pub fn calendar_in(name: &str, first: CycleId) -> Result<Calendar, String> {
     if name.is_empty() || name.eq_ignore_ascii_case("UTC") {
         return Ok(Calendar::default());

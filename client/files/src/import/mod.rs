@@ -5,7 +5,6 @@
 mod apart;
 pub mod aws;
 pub mod azure;
-#[doc(hidden)]
 pub mod bill;
 pub mod build;
 pub mod item;

@@ -11,9 +11,9 @@ use serde_json::value::RawValue;
 
 use super::mapper::{RowMapper, RowOutcome, RowTexts};
 use super::options::ReadOptions;
-use crate::columns::{ATTRIBUTE, FIELDS, PROPERTIES};
+use crate::columns::{ATTRIBUTE, FIELDS};
 use crate::mapping::FieldMapping;
-use crate::table::cells::unpadded;
+use crate::table::cells::{PROPERTIES, unpadded};
 use crate::table::headings::{is_typo_of, listed};
 use crate::table::numbers::{DecimalMark, read_number};
 

@@ -9,8 +9,9 @@ use reckoner_sdk::record_text::{RecordTexts, RecordView};
 use reckoner_sdk::text_value::{MaybeText, id_value};
 
 use super::options::{QuantityColumn, ReadOptions};
-use crate::columns::{ColumnName, PROPERTIES};
+use crate::columns::ColumnName;
 use crate::mapping::FieldMapping;
+use crate::table::cells::PROPERTIES;
 use crate::table::numbers::DecimalMark;
 use crate::table::times::TimeReader;
 
@@ -45,7 +46,6 @@ impl<T> RowOutcome<Result<T, String>> {
 
 /// The fields of a row in their standard form.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct RowTexts<'r> {
     pub fields: RecordTexts<'r>,
     /// The quantity as it was written, if that is not its standard form, such as `+7` or `1,200`.

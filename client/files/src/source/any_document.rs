@@ -35,7 +35,6 @@ impl Document {
     }
 
     /// The catalogue and the first cycle of a document that is stored in a catalogue.
-    #[doc(hidden)]
     pub fn part_of(&self) -> Option<(&CatalogueName, CycleId)> {
         match self {
             Document::Plan(own) => Some((&own.catalogue, own.effective.cycle())),
@@ -45,7 +44,6 @@ impl Document {
     }
 
     /// Names such a document in a message.
-    #[doc(hidden)]
     pub fn title(&self) -> String {
         match self {
             Document::Shared(own) if own.name.is_some() => own.to_string(),
@@ -86,7 +84,6 @@ impl Document {
     }
 
     /// When a version takes effect. A hierarchy has no versions.
-    #[doc(hidden)]
     pub fn effective(&self) -> Option<CycleId> {
         match self {
             Document::Catalogue(catalogue) => Some(catalogue.effective),

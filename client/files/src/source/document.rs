@@ -31,7 +31,6 @@ pub struct SourceDocument {
 
 impl SourceDocument {
     /// For the file readers. `node` is the tree that `document` was read from.
-    #[doc(hidden)]
     pub fn new(mut document: Document, source: Arc<Source>, node: Node) -> SourceDocument {
         let keys = StatedKeys::of(&document, &node);
         complete_alone(&mut document, &keys);
@@ -39,7 +38,6 @@ impl SourceDocument {
     }
 
     /// The keys that the text states, with those of the plans and shared terms that were joined to it.
-    #[doc(hidden)]
     pub fn stated_keys(&self) -> StatedKeys {
         StatedKeys(std::iter::once(self).chain(&self.plans).flat_map(|placed| placed.keys.0.iter().cloned()).collect())
     }
@@ -51,7 +49,6 @@ impl SourceDocument {
     }
 
     /// The bytes of the source at which the document begins.
-    #[doc(hidden)]
     pub fn start(&self) -> Range<usize> {
         self.node.start()
     }

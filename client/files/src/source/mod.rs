@@ -1,13 +1,10 @@
 //! Documents with their positions in a file, and the merge of their omitted keys with the stored versions.
 
 mod any_document;
-#[doc(hidden)]
 pub mod catalogue_history;
 pub mod completion;
 pub mod document;
 pub mod finding;
 pub mod node;
-#[doc(hidden)]
 pub mod omitted;
-#[doc(hidden)]
 pub mod stated_keys;

@@ -7,6 +7,9 @@ const ERRORS: &str = "#N/A #REF! #VALUE! #DIV/0! #NAME? #NUM! #NULL! #SPILL! #CA
                       #ZAHL! #VALEUR! #NOM? #NOMBRE! #N/D #¡REF! #¡VALOR! #¡DIV/0! #N/B #WAARDE! \
                       #GETTING_DATA #FIELD! #BLOCKED! #CONNECT! #BUSY! #UNKNOWN! #PYTHON! #EXTERNAL! #TIMEOUT!";
 
+/// The column that holds a JSON object for the usage archive.
+pub const PROPERTIES: &str = "properties";
+
 /// Stands for a workbook's formula that has no saved result.
 pub(super) const UNSAVED_FORMULA: &str = "#UNSAVED!";
 /// Stands for two values that claim one cell.

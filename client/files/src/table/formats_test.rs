@@ -146,13 +146,26 @@ fn another_encoding_is_read_or_rejected_but_not_garbled() {
         |account: &[u8]| [b"account,service,usage_type,quantity,start\n", account, b",s,u,1,2026-09-04\n"].concat();
     let first = |bytes: &[u8], options: &ReadOptions| read(bytes, options).map(|rows| rows.concat());
     let (plain, russian) = (ReadOptions::default(), table(b"\xD0\xEE\xEC\xE0\xF8\xEA\xE0"));
-    assert!(first(&table(b"M\xFCller \x80"), &plain).unwrap().starts_with("Müller € 1"));
-    assert!(first(&russian, &plain).unwrap_err().contains("--encoding"));
-    let named = with(TableOptions { encoding: encoding_named("windows-1251").ok(), ..TableOptions::default() });
-    assert!(first(&russian, &named).unwrap().starts_with("Ромашка 1"));
+    let named = |name| with(TableOptions { encoding: encoding_named(name).ok(), ..TableOptions::default() });
+    let unmarked = Vec::from_iter(table(b"Acme").into_iter().flat_map(|byte| [byte, 0]));
+    for (bytes, line, encoding, account) in [
+        (table(b"M\xFCller \x80"), 2, "windows-1252", "Müller €"),
+        (russian, 2, "windows-1251", "Ромашка"),
+        (unmarked, 1, "utf-16le", "Acme"),
+    ] {
+        let error = first(&bytes, &plain).unwrap_err();
+        assert!(error.contains(&format!("line {line} is not valid UTF-8")) && error.contains("--encoding"), "{error}");
+        assert!(first(&bytes, &named(encoding)).unwrap().starts_with(&format!("{account} 1")));
+    }
 
-    let mixed = read(&[&table("Müller".as_bytes())[..], b"M\xFCller,s,u,1,2026-09-04\n"].concat(), &plain).unwrap();
-    assert!(mixed[0].starts_with("Müller 1") && mixed[1].contains("not UTF-8"), "{mixed:?}");
+    // A byte-order mark wins over the option.
+    let marked = ["\u{feff}".as_bytes(), &table("Müller".as_bytes())].concat();
+    assert!(first(&marked, &named("windows-1252")).unwrap().starts_with("Müller 1"));
+
+    // In a file that is said to be UTF-8, only the damaged rows are rejected.
+    let mixed = [&table("Müller".as_bytes())[..], b"M\xFCller,s,u,1,2026-09-04\n"].concat();
+    let rows = read(&mixed, &named("utf-8")).unwrap();
+    assert!(rows[0].starts_with("Müller 1") && rows[1].contains("not UTF-8"), "{rows:?}");
 }
 
 #[test]

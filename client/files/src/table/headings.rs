@@ -1,7 +1,6 @@
 //! Matches the headings of a table with the fields that a command reads.
 
 use csv::StringRecord;
-use reckoner_core::base::spelling::typing_errors;
 pub use reckoner_sdk::wording::is_alike;
 use reckoner_sdk::wording::letters;
 
@@ -78,8 +77,9 @@ impl Headings {
 
 /// Whether a name is at most one typing error away from another.
 pub fn is_typo_of(name: &str, other: &str) -> bool {
-    let [name, other] = [name, other].map(|own| letters(own).collect::<Vec<_>>());
-    name.len() > 3 && name.len().abs_diff(other.len()) <= 1 && typing_errors(&name, &other) <= 1
+    let [name, other] = [name, other].map(|text| String::from_iter(letters(text)));
+    let length = name.chars().count();
+    length > 3 && length.abs_diff(other.chars().count()) <= 1 && strsim::osa_distance(&name, &other) <= 1
 }
 
 fn position_of(header: &StringRecord, name: &str) -> Result<usize, String> {

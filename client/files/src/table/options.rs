@@ -22,7 +22,7 @@ pub struct TableOptions {
     /// Character that separates the cells, or `tab`. Commas, semicolons, tabs and vertical bars are detected
     #[arg(long, value_name = "CHARACTER", value_parser = separator_named)]
     pub separator: Option<u8>,
-    /// Text encoding, such as shift_jis or windows-1251. UTF-8, UTF-16 and Windows-1252 are detected
+    /// Text encoding of a file that is not UTF-8 and has no byte-order mark, such as windows-1252 or shift_jis
     #[arg(long, value_name = "NAME", value_parser = encoding_named)]
     pub encoding: Option<&'static Encoding>,
     /// Sheet to read from an .xlsx workbook. Defaults to the first visible sheet that has data
@@ -30,7 +30,6 @@ pub struct TableOptions {
     pub sheet: Option<String>,
     /// The rows are usage for an archive. Otherwise a column `properties` is ignored, as release 0.2.0 ignores it.
     #[arg(skip)]
-    #[doc(hidden)]
     pub is_archived: bool,
 }
 

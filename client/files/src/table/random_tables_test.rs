@@ -59,7 +59,9 @@ proptest! {
             bytes = encoder.finish().unwrap();
         }
         let expected = rows.iter().map(|(account, quantity, day)| format!("{account} {quantity} 2026-09-{day:02}T00:00:00Z"));
-        prop_assert_eq!(read(&bytes, &ReadOptions::default()), Ok(expected.collect()));
+        let mut options = ReadOptions::default();
+        options.table.encoding = (encoding == 4).then_some(encoding_rs::WINDOWS_1252);
+        prop_assert_eq!(read(&bytes, &options), Ok(expected.collect()));
     }
 
     #[test]

@@ -1,6 +1,5 @@
 //! Reads YAML with exact decimals, and keeps the position of each value for error messages.
 
-#[doc(hidden)]
 pub mod invisible;
 pub mod tree;
 pub mod typed;

@@ -27,13 +27,15 @@ impl SpellChecker {
     /// The known name that is fewest typing errors away, if these are few: a letter too many, too few or another one,
     /// or two that changed places. Names with other digits are other things.
     pub fn nearest<'n>(&self, word: &str, known: impl IntoIterator<Item = &'n str>) -> Option<&'n str> {
-        let letters: Vec<char> = word.to_lowercase().chars().collect();
-        let most = ERRORS_MAX.min(letters.len() / 3);
+        let lowercase = word.to_lowercase();
+        let length = lowercase.chars().count();
+        let most = ERRORS_MAX.min(length / 3);
         let is_like = |name: &&str| name.len().abs_diff(word.len()) <= 4 * ERRORS_MAX && digits(name).eq(digits(word));
         let errors = |name: &'n str| {
-            let other: Vec<char> = name.to_lowercase().chars().collect();
-            let close = other.len().abs_diff(letters.len()) <= most && self.0.steps(letters.len() * other.len() / 4);
-            close.then(|| (typing_errors(&letters, &other), name)).filter(|(errors, _)| *errors <= most)
+            let other = name.to_lowercase();
+            let other_length = other.chars().count();
+            let close = other_length.abs_diff(length) <= most && self.0.steps(length * other_length / 4);
+            close.then(|| (strsim::osa_distance(&lowercase, &other), name)).filter(|(errors, _)| *errors <= most)
         };
         let looked_at = known.into_iter().take_while(|_| self.0.step());
         looked_at.filter(is_like).filter_map(errors).min().map(|(_, name)| name)
@@ -48,24 +50,6 @@ impl SpellChecker {
 
 fn digits(name: &str) -> impl Iterator<Item = u8> {
     name.bytes().filter(u8::is_ascii_digit)
-}
-
-/// The number of typing errors between two words, by optimal string alignment.
-pub fn typing_errors(word: &[char], other: &[char]) -> usize {
-    let mut rows = vec![(0..=other.len()).collect::<Vec<usize>>()];
-    for (line, letter) in word.iter().enumerate() {
-        let mut row = vec![line + 1];
-        for (column, known) in other.iter().enumerate() {
-            let changed = rows[line][column] + usize::from(letter != known);
-            let mut errors = changed.min(rows[line][column + 1] + 1).min(row[column] + 1);
-            if line > 0 && column > 0 && *letter == other[column - 1] && word[line - 1] == *known {
-                errors = errors.min(rows[line - 1][column - 1] + 1);
-            }
-            row.push(errors);
-        }
-        rows.push(row);
-    }
-    rows[word.len()][other.len()]
 }
 
 #[cfg(test)]

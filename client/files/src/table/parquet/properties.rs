@@ -7,7 +7,7 @@ use parquet::schema::types::Type;
 use serde_json::Value;
 
 use super::columns::ValueType;
-use crate::columns::PROPERTIES;
+use crate::table::cells::PROPERTIES;
 
 /// The position of that column among the outermost fields of a schema.
 pub(super) fn position_in(schema: &Type) -> Option<usize> {

@@ -16,7 +16,7 @@ pub struct Sections(BTreeMap<String, String>);
 
 impl Sections {
     /// The other section that already has this description. If there is none, `title` takes it.
-    fn earlier(&mut self, description: &str, title: &str) -> Option<String> {
+    pub fn earlier(&mut self, description: &str, title: &str) -> Option<String> {
         let first = self.0.entry(description.to_owned()).or_insert_with(|| title.to_owned());
         (first != title && description.len() >= LINKED_BYTES_MIN).then(|| first.clone())
     }
@@ -132,7 +132,7 @@ impl<'s> Writer<'s> {
     }
 }
 
-fn as_in(names: &[String], section: &str) -> String {
+pub fn as_in(names: &[String], section: &str) -> String {
     format!("{}: as in [{section}](#{}).", names.join(", "), fragment(section))
 }
 
@@ -163,7 +163,7 @@ fn description(schema: &Value) -> &str {
 }
 
 /// Breaks a text into lines, and indents them to the end of the bullet.
-fn wrap(bullet: &str, text: &str) -> String {
+pub fn wrap(bullet: &str, text: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match lines.last_mut() {

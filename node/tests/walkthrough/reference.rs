@@ -1,12 +1,12 @@
 //! The reference is complete: generated pages equal what the binary says, and written ones list every reason, setting
 //! and metric. `RECKONER_DOCS=write` rewrites the generated pages.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use reckoner_core::base::refusal::Reason;
 
-use crate::fields;
+use crate::fields::{self, Sections, as_in, wrap};
 use crate::session::{read, root};
 
 const REWRITE: &str = "RECKONER_DOCS=write cargo test -p reckoner-node --test walkthrough reference";
@@ -28,28 +28,54 @@ fn check_generated(path: &str, text: &str) {
     assert!(page == text, "{path}:{line} is out of date; run {REWRITE}");
 }
 
-/// The help of a command and of all commands below it. Only the topmost shows the options that all have.
-fn help(command: &[&str]) -> String {
-    let text = reckoner(&[command, &["--help"]].concat());
-    let shown = if command.is_empty() { text.clone() } else { without_common_options(&text) };
-    let shown = shown.trim_end().lines().map(str::trim_end).collect::<Vec<_>>().join("\n");
-    let level = if command.len() > 1 { "###" } else { "##" };
-    let mut page = format!("\n{level} {}\n\n```text\n{shown}\n```\n", [&["reckoner"], command].concat().join(" "));
-
-    let list = text.lines().skip_while(|line| *line != "Commands:").take_while(|line| !line.is_empty());
-    let names = list.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-    for name in names.filter(|name| !["", "help"].contains(name)) {
-        page += &help(&[command, &[name]].concat());
+/// The section of a command, and those of all commands below it. An option that an earlier command has too is linked.
+fn help(command: &[&str], sections: &mut Sections) -> String {
+    let (text, title) = (reckoner(&[command, &["--help"]].concat()), [&["reckoner"], command].concat().join(" "));
+    let (about, rest) = text.split_once("Usage: ").expect("help has a usage line");
+    let (usage, rest) = rest.split_once("\n\n").expect("options follow the usage line");
+    let mut shown = String::from_iter(about.split("\n\n").map(|paragraph| wrap("", paragraph)));
+    let (mut subcommands, mut linked) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
+    let mut options = String::new();
+    for (heading, name, description) in entries(rest) {
+        let is_common = heading == "Global options:" || name.ends_with("--help") || name.ends_with("--version");
+        let item = wrap("    ", &format!("{name}: {description}"));
+        if heading == "Commands:" {
+            subcommands.extend((name != "help").then_some(name));
+        } else if is_common && !command.is_empty() {
+            continue;
+        } else if let Some(section) = sections.earlier(&item, &title) {
+            let flag = name.split(' ').find(|word| word.starts_with("--")).unwrap_or(name);
+            linked.entry(section).or_default().push(format!("`{flag}`"));
+        } else {
+            if !["Options:", "Arguments:"].contains(&heading) && !options.contains(heading) {
+                options += &format!("{heading}\n");
+            }
+            options += &item[2..];
+        }
     }
-    page
+    if subcommands.is_empty() || !options.is_empty() {
+        shown = format!("```text\n{shown}\n{usage}\n{options}```\n");
+    }
+    let links = String::from_iter(linked.iter().map(|(section, names)| wrap("- ", &as_in(names, section))));
+    let (level, gap) = (if command.len() > 1 { "###" } else { "##" }, if links.is_empty() { "" } else { "\n" });
+    let below = String::from_iter(subcommands.into_iter().map(|name| help(&[command, &[name]].concat(), sections)));
+    format!("\n{level} {title}\n\n{shown}{gap}{links}{below}")
 }
 
-/// `--help` and `--version` end the options. Groups with headings of their own can follow, before the global ones.
-fn without_common_options(help: &str) -> String {
-    let (options, rest) = help.split_once("  -h, --help").expect("every command has --help");
-    let groups = rest.lines().skip(1).skip_while(|line| line.is_empty() || line.starts_with(' '));
-    let groups: Vec<&str> = groups.take_while(|line| *line != "Global options:").collect();
-    format!("{}\n\n{}", options.trim_end().trim_end_matches("Options:").trim_end(), groups.join("\n"))
+/// The heading, name and description of each subcommand, argument and option in a help text.
+fn entries(help: &str) -> Vec<(&str, &str, String)> {
+    let (mut entries, mut heading) = (Vec::<(&str, &str, String)>::new(), "");
+    for line in help.lines().filter(|line| !line.trim().is_empty()) {
+        match line.len() - line.trim_start().len() {
+            0 => heading = line,
+            2 | 6 if line.trim_start().starts_with(['-', '<', '[']) || heading == "Commands:" => {
+                let (name, description) = line.trim().split_once("  ").unwrap_or((line.trim(), ""));
+                entries.push((heading, name, description.to_owned()));
+            }
+            _ => entries.last_mut().expect("a description follows its name").2 += line,
+        }
+    }
+    entries
 }
 
 /// The first cells of the page's tables hold these names and no others.
@@ -71,16 +97,16 @@ fn quoted_words(path: &str) -> Vec<String> {
 
 #[test]
 fn commands_are_those_of_the_help() {
-    let opening = "# Command reference\n\nThis page shows the `--help` of every command. The global options apply to all \
+    let opening = "# Command reference\n\nThis page has the help of every command. The global options apply to all \
                    commands.\n[Command line](command-line.md) describes the conventions and exit codes.\n";
-    check_generated("docs/reference/commands.md", &format!("{opening}{}", help(&[])));
+    check_generated("docs/reference/commands.md", &format!("{opening}{}", help(&[], &mut Sections::default())));
 }
 
 #[test]
 fn fields_are_those_of_the_schemas() {
     let opening = "# Field reference\n\nThis page lists every field of each kind of document, as `reckoner schema` \
                    describes it.\n[Prices and plans](../manual/prices.md) has examples.\n";
-    let mut sections = fields::Sections::default();
+    let mut sections = Sections::default();
     let kinds = ["Catalogue", "Plan", "Hierarchy", "Contract", "SharedContract", "TaxRates"].map(|kind| {
         fields::chapter(kind, &serde_json::from_str(&reckoner(&["schema", kind])).expect("JSON"), &mut sections)
     });

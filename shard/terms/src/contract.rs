@@ -268,7 +268,7 @@ impl Contract {
         self.effective <= cycle && self.until.is_none_or(|until| cycle < until)
     }
 
-    /// The clauses of a stage that are in force, in the order in which they apply.
+    /// The clauses of a stage that are in force, in order. Rating sorts floors and prepayments further.
     pub fn clauses_of(&self, stage: Stage, cycle: CycleId) -> Vec<&Clause> {
         let of_stage = |clause: &&Clause| clause.stages().contains(&stage) && clause.is_in_force(cycle);
         let mut clauses: Vec<&Clause> = self.clauses.iter().filter(of_stage).collect();

@@ -77,7 +77,6 @@ pub struct Meter {
     /// How digits beyond its scale are rounded; `None`: they are refused.
     pub round: Option<Rounding>,
     /// Whether its records are kept if the cluster has a usage archive.
-    #[doc(hidden)]
     pub is_archived: bool,
     /// Names of the attributes that a series may have, sorted; its size among them.
     pub attributes: Vec<Arc<str>>,
@@ -177,7 +176,6 @@ pub struct Plan {
     /// From a SKU that the catalogue declares to its form with the plan's price.
     pub skus: BTreeMap<SkuIndex, SkuIndex>,
     pub discounts: Vec<Discount>,
-    #[doc(hidden)]
     pub entitlements: Option<Arc<Entitlements>>,
     /// The services of a seller's plan. Empty for a plan of the operator.
     pub services: Vec<Arc<str>>,
@@ -418,7 +416,6 @@ pub struct Catalogue {
     pub shared: Vec<super::shared_terms::SharedTerms>,
     pub waves: BTreeMap<crate::base::id::WaveName, super::document::WaveState>,
     pub sign_up: super::sign_up::SignUpDocument,
-    #[doc(hidden)]
     pub self_service: super::self_service::SelfService,
     /// Those declared, then one for each fee.
     pub(super) meters: Vec<Meter>,

@@ -64,8 +64,8 @@ pub struct CatalogueDocument {
     #[serde(default, skip_serializing_if = "is_default")]
     pub rounding: RoundingDocument,
     /// The steps in which a bill is computed (usage charges, discounts, credits, tax and so on), in order. The list
-    /// must start with `usage` and end with `rounding`. A stage that is omitted is disabled. Default: all stages, in
-    /// their standard order.
+    /// must start with `usage`, and its end is fixed: `limits`, `fees`, `credits_after`, `shortfall`, `prepayment`,
+    /// `tax`, `rounding`. A stage that is omitted is disabled. Default: all stages, in their standard order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stages: Option<Vec<Stage>>,
     /// The meters, which aggregate usage records into quantities. Each record must match exactly one meter.

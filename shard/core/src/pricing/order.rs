@@ -31,7 +31,7 @@ pub enum Stage {
     Volume,
     /// Applies credits with `stage: before`. By default, these come before cross-service discounts.
     CreditsBefore,
-    /// Applies discounts that cover several services, including plan discounts and commitment discounts.
+    /// Applies discounts that cover several services, including commitment discounts.
     CrossServicePercent,
     /// Applies the contract's maximums. Its minimums follow after `fees`.
     Limits,

@@ -35,7 +35,6 @@ pub struct SelfServiceDocument {
 
 /// The checked form of [`SelfServiceDocument`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct SelfService {
     pub plans: Vec<String>,
     /// 0 if customers cannot choose their seats.

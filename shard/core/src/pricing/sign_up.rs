@@ -32,7 +32,6 @@ pub struct SignUpDocument {
 
 /// The day on which a new customer's cycles start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum BillingDay {
     Fixed(u8),
     Start,

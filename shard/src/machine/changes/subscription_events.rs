@@ -4,8 +4,8 @@
 //! and the scheduler asks for them when such a day begins. A command that alters the timelines first raises the events
 //! of the old ones up to today, and then one for each difference that it makes today.
 //!
-//! Imported customers that are closed in bulk have no stored day. They get one only while a change or an end is
-//! scheduled, and their renewals raise no events.
+//! Imported customers on plain terms have no stored day. They get one only while a change or an end is scheduled, and
+//! their renewals raise no events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

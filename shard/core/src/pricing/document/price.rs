@@ -59,7 +59,7 @@ pub struct PriceDocument {
     /// How the charge is divided among accounts when their usage is added up (pooled) for pricing. Default: `prorata`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub attribution: Attribution,
-    /// A fixed fee for each usage record, regardless of the record's quantity. Corrections also count as records.
+    /// A fixed fee for each usage record, regardless of the record's quantity. A correction is no further record.
     /// Default: 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub per_record: Option<String>,

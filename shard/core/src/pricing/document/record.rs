@@ -15,8 +15,8 @@ pub const SIZES_MAX: usize = 16;
 const TIME_BITS: u16 = 10;
 
 /// Rules that adjust each record before it is counted. A `sum` meter supports all the rules, and a `count` meter
-/// supports only `sizes`. All quantities are in the meter's unit. A quantity of zero is not adjusted. A negative
-/// quantity is adjusted by its absolute value. For example, with `minimum: 60`, a quantity of -10 counts as -60.
+/// supports only `sizes`. All quantities are in the meter's unit. A quantity of zero is not adjusted. After a
+/// correction, the rules apply to the corrected quantity of the record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

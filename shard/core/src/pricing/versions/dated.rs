@@ -8,20 +8,17 @@ use crate::pricing::rate::Ladder;
 
 impl Catalogue {
     /// Whether both versions charge the same for a SKU at a time, or both lack the SKU.
-    #[doc(hidden)]
     pub fn has_same_price(&self, other: &Catalogue, sku: &str, at: Timestamp) -> bool {
         self.price_at(sku, at) == other.price_at(sku, at)
     }
 
     /// The first time from `from` on at which the two versions price a SKU differently.
-    #[doc(hidden)]
     pub fn first_price_difference(&self, other: &Catalogue, sku: &str, from: Timestamp) -> Option<Timestamp> {
         let dates = self.change_dates(sku).chain(other.change_dates(sku)).filter(|date| *date > from);
         dates.chain([from]).filter(|at| !self.has_same_price(other, sku, *at)).min()
     }
 
     /// The dates in the `changes` of a SKU's price.
-    #[doc(hidden)]
     pub fn change_dates(&self, sku: &str) -> impl Iterator<Item = Timestamp> {
         let price = self.sku_by_id(sku).map(|index| self.price(self.sku(index).price));
         price.into_iter().flat_map(|price| price.changes.iter().map(|(from, _)| *from))
@@ -29,7 +26,6 @@ impl Catalogue {
 
     /// The days at which its prices divide usage that machine version 3 counts without days. A trial can end on any
     /// later day, which [`Timestamp::END`] stands for.
-    #[doc(hidden)]
     pub fn days_beyond_version_3(&self) -> BTreeSet<Timestamp> {
         let (mut days, has_trial) = (BTreeSet::new(), self.plans().any(|plan| plan.trial.is_some()));
         for meter in self.meters().iter().filter(|meter| !meter.has_daily_sums()) {

@@ -39,7 +39,6 @@ impl Catalogue {
 
     /// Why `next` cannot replace this version, as far as plans and shared terms are concerned. Their history must match
     /// either this version or the one that applies to the `previous` cycle, which may have just been changed.
-    #[doc(hidden)]
     pub fn history_conflict(&self, next: &Catalogue, previous: Option<&Catalogue>) -> Option<String> {
         let conflict = |before: &Catalogue, from: CycleId| {
             let of_plans = before.plans_conflict(&next.plan_versions(), from);

@@ -70,7 +70,7 @@ class Installation:
         """Sets the wall clock of all processes, in UTC. Due dates, dunning and expiry then do not depend on today."""
         library, offset = self.folder / "clock.so", self.folder / "clock.offset"
         if not library.exists():
-            source = ROOT / "tests/src/wrong_machine.c"
+            source = ROOT / "tests/src/processes/wrong_machine.c"
             subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
             offset.write_bytes(bytes(16))
         ahead = int(datetime.fromisoformat(now + "+00:00").timestamp() * 1e9) - time.time_ns()

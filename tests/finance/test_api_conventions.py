@@ -100,7 +100,9 @@ class Conventions(ClockTest):
     def test_an_error_has_a_request_id_and_names_a_route(self):
         status, problem, headers = self.send(f"POST {ADA}/erase", {})
         self.assertEqual((status, problem["request_id"]), (409, headers["request-id"]))
-        self.assertIn("end it first with POST /v1/customers/{customer}/end", problem["detail"])
+        self.assertTrue(problem["detail"].endswith("; end it first"), problem)
+        self.assertEqual(problem["next_step"], {"name": "end_customer", "route": "POST /v1/customers/{customer}/end"})
+        self.assertIn("next: 'reckoner customers end'", self.node.attempt("customers erase ada").stderr)
         self.assertNotEqual(self.send("GET /v1/me")[2]["request-id"], headers["request-id"])
 
     def test_one_event_feeds_three_meters_once(self):

@@ -198,7 +198,7 @@ class Days(ClockTest):
             self.node.run(f"bills refund --customer {name} --bill {name}-0001 --line 1 --amount 60 --reason Miscount")
             self.use(name, "calls", -400, "07-05", corrects="a")
         self.advance("2026-09-07")
-        self.assertEqual(self.node.run("work list").count("--credit-notes"), 4)
+        self.assertEqual(self.node.run("work list").count("`credit_notes`"), 2)
 
         # Of 120 with tax, the credit note returned 60, and the calls were worth 48.
         for name, correction in [("same", 0), ("separate", -48)]:
@@ -223,7 +223,7 @@ class Days(ClockTest):
             self.use(name, "calls", -400, "07-05", corrects="a")
             self.use(name, "calls", 600, "07-05")
         self.advance("2026-08-07")
-        self.assertEqual(self.node.run("work list").count("--credit-notes"), 4)
+        self.assertEqual(self.node.run("work list").count("`credit_notes`"), 2)
 
         # With tax, 900 calls cost 108, the removed calls 48 and the new ones 72.
         for name, second in [("same", 72), ("separate", 24)]:

@@ -199,7 +199,7 @@ async fn money_finds_a_bill_that_was_taken_over_and_a_strangers_statement_is_ref
     let other =
         ImportStatementRequest { xml: ours.xml.replace("DE02120300000000202051", "IE29AIBK93115212345678"), ..ours };
     let refusal = shop.client.import_statement(other.clone()).await.expect_err("it is not ours").to_string();
-    assert!(refusal.contains("--new-account") && shop.account("Assets:Bank").await? == "429", "{refusal}");
+    assert!(refusal.contains("`new_account`") && shop.account("Assets:Bank").await? == "429", "{refusal}");
     shop.client.import_statement(ImportStatementRequest { new_account: true, ..other.clone() }).await?;
     assert_eq!(shop.client.import_statement(other).await?.known, 3);
     Ok(())
@@ -287,7 +287,7 @@ async fn equal_transfers_without_references_are_told_apart_by_their_statements()
     // The account is emptied, so the same transfer may have come once more.
     shop.client.import_statement(statement(("02", 500), &[("1", -500, "")], 0)).await?;
     let refusal = shop.client.import_statement(second.clone()).await.expect_err("it is a twin").to_string();
-    assert!(refusal.contains("a different ID") && refusal.contains("--further"), "{refusal}");
+    assert!(refusal.contains("a different ID") && refusal.contains("`further`"), "{refusal}");
     shop.client.import_statement(ImportStatementRequest { further: true, ..second.clone() }).await?;
     for again in [first, second] {
         assert_eq!(shop.client.import_statement(again).await?.known, 1);
@@ -309,7 +309,7 @@ async fn a_person_says_whether_a_statement_with_known_balances_is_a_further_one(
         ImportStatementRequest { xml: first.xml.replace(">1</Acct", ">NONREF</Acct"), ..first.clone() };
     for doubtful in [&third, &without_reference] {
         let refusal = shop.client.import_statement(doubtful.clone()).await.expect_err("it is a twin").to_string();
-        assert!(refusal.contains("--further"), "{refusal}");
+        assert!(refusal.contains("`further`"), "{refusal}");
     }
 
     shop.client.import_statement(ImportStatementRequest { further: true, ..third.clone() }).await?;

@@ -34,7 +34,7 @@ async fn the_remains_of_a_failed_job_are_reported_and_then_removed() -> Result<(
 
     let context = cluster.node(1).context("it runs")?.context().clone();
     let name = context.meta.state().catalogues()[0].name.clone();
-    let mut document = completion::newest_catalogue(client, &name.parse()?).await?.context("it was applied")?;
+    let mut document = completion::newest_catalogue(&client, &name.parse()?).await?.context("it was applied")?;
     document.effective = document.effective.next();
     let rejected = Catalogue::compile(&document).unwrap();
     blobs::keep(&context, vec![(rejected.hash, document.canonical().into())]).await.unwrap();

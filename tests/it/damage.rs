@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use reckoner_server::api::admin::health;
 use reckoner_server::local::{LocalCluster, LocalConfig};
 use reckoner_tests::push::{CYCLE, Producer, ROOT, counted, set_up, units_through};
 
@@ -64,7 +65,7 @@ async fn an_older_log_under_the_same_directory_is_noticed() -> anyhow::Result<()
     let hasty = cluster.client().with_deadline(Duration::from_secs(1));
     assert!(counted(&hasty).await.is_err(), "what is left must not be served as complete");
     let node = cluster.node(2).expect("it runs");
-    let findings: Vec<String> = node.context().findings().iter().map(ToString::to_string).collect();
+    let findings: Vec<String> = health::findings(node.context()).iter().map(ToString::to_string).collect();
     assert!(findings.iter().any(|finding| finding.contains("may be stale")), "{findings:?}");
 
     cluster.restart(3).await?;
@@ -123,7 +124,7 @@ async fn a_month_that_is_deleted_under_a_running_node_is_named_and_holds_up_no_o
     assert!(refused.contains("lost on every node"), "{refused}");
     assert_eq!(client.close(&root, "2024-10".parse()?).await?.state, "issued");
     let named = async {
-        let findings = || cluster.node(1).expect("it runs").context().findings();
+        let findings = || health::findings(cluster.node(1).expect("it runs").context());
         while !findings().iter().any(|finding| finding.to_string().contains("(2024-09) are missing on node")) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }

@@ -65,7 +65,7 @@ async fn one_series_continues_from_the_old_system_and_across_a_restore() -> anyh
     assert_eq!(close(&shop, "hooli").await?, "2026-0417");
     shop.restore().await?;
     let mut progress = shop.client.close_all("2026-09".parse()?).await?;
-    assert!(format!("{:?}", progress.message().await?).contains("numbers resume"));
+    assert!(format!("{:?}", progress.message().await?).contains("resume numbering"));
     assert_eq!(eventually("a bill", async || Ok(bills(&shop, "c0").await?.pop())).await?.invoice_number, "");
     assert!(shop.work().await?.contains(&"numbering".to_owned()));
     for wrong in ["", "--last 2026-0415", "--last X-1"] {

@@ -240,7 +240,7 @@ async fn a_restored_backup_moves_no_money_before_it_is_reconciled() -> anyhow::R
     let looked = shop.client.reconcile(ReconcileRequest::default()).await?;
     assert_eq!((looked.taken_in, looked.held, looked.problems.len()), (100, true, 0));
     let payback = PayBackRequest { customer: "c0".into(), reference: "r".into(), ..Default::default() };
-    assert!(shop.client.pay_back(payback).await.is_err_and(|why| why.to_string().contains("--resume")));
+    assert!(shop.client.pay_back(payback).await.is_err_and(|why| why.to_string().contains("resumed payments")));
 
     // A file with a debit from an account that nobody has here stops a later call too.
     let bank_files = vec![unknown_debit(&shop.payer("c0").await?.payments[0].id)?];

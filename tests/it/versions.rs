@@ -169,14 +169,14 @@ async fn a_node_that_was_rolled_back_too_late_is_named() -> anyhow::Result<()> {
     let cluster =
         LocalCluster::start(LocalConfig { nodes: 3, shards: 1, reads: Some(reads), ..LocalConfig::default() }).await?;
     let context = cluster.node(1).context("it runs")?.context().clone();
-    let is_named = || context.findings().iter().any(|own| own.to_string().starts_with("node 3 runs a version"));
+    let is_named = || health::findings(&context).iter().any(|own| own.to_string().starts_with("node 3 runs a version"));
     ensure!(!is_named(), "a mixed cluster is in order");
 
     // Node 1 switches, as if it had seen node 3 with the newer program for a moment.
     context.host.formats().raise(NEWEST + 1);
     let begin = Instant::now();
     while !is_named() {
-        ensure!(begin.elapsed() < PATIENCE, "{:?}", context.findings());
+        ensure!(begin.elapsed() < PATIENCE, "{:?}", health::findings(&context));
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     drop(context);
@@ -227,11 +227,11 @@ async fn data_from_before_the_last_release_is_served_only_after_every_node_is_up
         let rejection = rejection.context("the leader proposed an entry")?.to_string();
         ensure!(rejection.contains("is still being set up or upgraded"), "{rejection}");
     }
-    while !health::in_words(&context.findings()).contains("start all nodes") {
-        ensure!(begin.elapsed() < PATIENCE, "{:?}", context.findings());
+    while !health::in_words(&health::findings(&context)).contains("start all nodes") {
+        ensure!(begin.elapsed() < PATIENCE, "{:?}", health::findings(&context));
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    ensure!(!health::is_ready(&context.findings()), "the node is ready");
+    ensure!(!health::is_ready(&health::findings(&context)), "the node is ready");
     drop((context, leader));
 
     cluster.restart(3).await?;

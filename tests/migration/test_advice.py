@@ -106,4 +106,4 @@ class Advice(ClusterTest):
                     checked += 1
                     with self.subTest(path=path.name, command=command):
                         self.assertEqual(set(OPTION.findall(rest)) - self.options_of(command), set())
-        self.assertGreater(checked, 40)
+        self.assertGreater(checked, 20)

@@ -371,6 +371,20 @@ mod tests {
         command: Command,
     }
 
+    #[test]
+    fn every_next_step_names_a_command() {
+        let commands =
+            include_str!("next_step.rs").lines().filter_map(|line| line.split_once(" => \"")?.1.strip_suffix("\","));
+        let commands = Vec::from_iter(commands);
+        assert!(commands.len() > 20);
+        for command in commands {
+            let error =
+                Cli::try_parse_from(format!("reckoner {command} --help").replace("MONTH", "2026-09").split(' '))
+                    .unwrap_err();
+            assert_eq!(error.kind(), clap::error::ErrorKind::DisplayHelp, "{command}: {error}");
+        }
+    }
+
     fn cli(line: &str) -> Result<Cli, Exit> {
         parse_from(line.split_whitespace())
     }

@@ -5,7 +5,6 @@
 
 pub mod calendars;
 pub mod cloud_events;
-#[doc(hidden)]
 pub mod event_parts;
 mod event_properties;
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! Renders issued bills for people and their programs: invoices as HTML, PDF and e-invoices, and exports as FOCUS,
 //! tables and journals.
 
-#[doc(hidden)]
 pub mod books;
 pub mod export;
 pub mod invoice;

@@ -2363,6 +2363,8 @@ export interface Task {
   detail: string;
   /** The invoice number, if `subject` is a bill that has one. */
   invoice_number: string;
+  /** The operations that can resolve the exception, such as `write_off`. */
+  next_steps: Array<string>;
 }
 
 /** A page of the exception queue. */

@@ -19,7 +19,7 @@ use crate::clauses::tax_lines::{converted_payable, without_error};
 use crate::draft::{Charge, Draft};
 use crate::fold_memory::{FoldMemory, SharedParts, share};
 use crate::input::{FoldError, FoldInput};
-use crate::invoicing::purchase_rounding::{Invoiced, has_invoiced, purchased, take_invoiced};
+use crate::invoicing::purchase_rounding::{InvoicedPart, has_invoiced, purchased, take_invoiced};
 use crate::usage::precision::reliable_decimals;
 use crate::usage::usage_stage::PricedSeries;
 
@@ -122,7 +122,7 @@ impl<'a> BillBuilder<'a> {
     ) -> Option<Money> {
         let invoiced = match has_invoiced(self.input) {
             true => purchased(draft, lines).and_then(|sum| take_invoiced(self.input, (draft, exchange), None, sum))?,
-            false => Invoiced::default(),
+            false => InvoicedPart::default(),
         };
         let exact = exact.checked_sub(invoiced.exact)?;
         let payable = match exchange {

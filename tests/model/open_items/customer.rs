@@ -391,7 +391,7 @@ impl Customer {
                 let documents = |cause| source.documents(cause, &earlier, &self.bodies(cycles.bills_being_voided()));
                 // These credit notes are goodwill.
                 let decided = match documents(cause) {
-                    Err(why) if why.contains("--credit-notes") => {
+                    Err(why) if why.contains("`credit_notes`") => {
                         documents(Some(&Cause::Decided(CreditedUsage::Separate)))
                     }
                     documents => documents,

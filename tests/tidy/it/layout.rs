@@ -43,3 +43,17 @@ fn core_types_are_imported_from_the_core() {
     let uses_one = |source: &Source| source.product().any(|(_, line)| paths.iter().any(|path| line.contains(path)));
     expect_none("import from reckoner_core", product_sources().filter(uses_one).map(|source| source.path).collect());
 }
+
+#[test]
+fn the_shard_names_no_command() {
+    let groups = ["reckoner", "accounts", "bank", "bills", "catalogue", "customers", "payers", "payments", "work"];
+    let names_one =
+        |line: &str| line.contains(" --") || groups.iter().any(|group| line.contains(&format!("'{group} ")));
+    let mut found = Vec::new();
+    for source in product_sources().filter(|source| source.under("shard/")) {
+        found.extend(
+            source.product().filter(|(_, line)| names_one(line)).map(|(at, _)| format!("{}:{at}", source.path)),
+        );
+    }
+    expect_none("say what to do in the terms of billing, and give the rejection a NextStep", found);
+}

@@ -12,7 +12,6 @@ use reckoner_sdk::error::Error;
 use serde::Serialize;
 
 use super::backup_repository;
-#[doc(hidden)]
 pub use super::backup_repository::BackupChoice;
 use crate::output::{Out, shell_word};
 use crate::{Exit, Globals};

@@ -99,7 +99,8 @@ pub struct CreateArguments {
     #[arg(long, allow_hyphen_values = true)]
     zone: Option<String>,
     /// Day of the month on which billing cycles start: 1 to 31, `start` for the start date, or `first_charge` for the
-    /// day after the trial. Defaults to the catalogue's `sign_up.day`, or else 1
+    /// day after the trial. Defaults to the catalogue's `sign_up.day`, else `first_charge` for a plan with
+    /// `anchor: start`, else 1
     #[arg(long)]
     day: Option<String>,
     /// Invoice the plan's fees in advance on the day they are due. Defaults to the catalogue's `sign_up.at_once`, or

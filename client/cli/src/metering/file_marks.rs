@@ -6,9 +6,10 @@ use std::io::{self, BufRead, Read as _};
 
 use reckoner_core::base::id::ProducerId;
 use reckoner_core::base::refusal::{Reason, Refusal};
-use reckoner_files::columns::{ATTRIBUTE, ColumnName, PROPERTIES};
+use reckoner_files::columns::{ATTRIBUTE, ColumnName};
 use reckoner_files::input::Input;
 use reckoner_files::rows::options::ReadOptions;
+use reckoner_files::table::cells::PROPERTIES;
 use reckoner_files::table::spool::ROW_BYTES_MAX;
 use reckoner_files::usage::{FILE_PRODUCER_PREFIX, UsageReader};
 use reckoner_sdk::client::Client;

@@ -113,7 +113,7 @@ pub enum PaymentsCommand {
         /// SEPA files to recover payments from. Pass every file that 'bank file' created after the backup was taken
         #[arg(long, value_name = "FILE", num_args = 1..)]
         bank_file: Vec<PathBuf>,
-        /// Resume payments, webhooks and emails after the reconciliation
+        /// Resume billing, payments, webhooks and emails after the reconciliation
         #[arg(long)]
         resume: bool,
         /// With --resume, resume even if some payments could not be recovered

@@ -1535,6 +1535,7 @@ class Task:
     subject: str
     detail: str
     invoice_number: str
+    next_steps: list[str]
 
 
 @dataclass(frozen=True, kw_only=True)

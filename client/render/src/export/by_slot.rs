@@ -21,7 +21,6 @@ use crate::invoice::fetch::InvoiceReader;
 const SORTED_BYTES_MAX: usize = 64 << 20;
 
 /// [`export_slots`] without the rendering.
-#[doc(hidden)]
 pub async fn read_slots(
     reader: Arc<InvoiceReader>,
     selection: Selection,

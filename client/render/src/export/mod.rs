@@ -2,20 +2,16 @@
 //! [`run::export`] is the place to begin; [`event_journal::journal`] books the events of some days, payments too.
 
 pub mod by_slot;
-#[doc(hidden)]
 pub mod charges;
 mod commitments;
 mod csv_file;
 pub mod dataset;
 pub mod event_journal;
-#[doc(hidden)]
 pub mod face_value;
-#[doc(hidden)]
 pub mod files;
 mod focus;
 pub(crate) mod journal;
 pub mod parquet;
-#[doc(hidden)]
 pub mod partitions;
 mod plain;
 pub(crate) mod prepayments;

@@ -115,7 +115,6 @@ impl Totals {
 }
 
 /// One customer's bills and usage, before they are rendered. The default stands for no customer.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct CustomerExport {
     invoices: Vec<Invoice>,
@@ -123,7 +122,6 @@ pub struct CustomerExport {
     totals: Totals,
 }
 
-#[doc(hidden)]
 pub type CustomerExports = BoxStream<'static, Result<CustomerExport, Error>>;
 
 /// Takes a row of a dataset.
@@ -165,7 +163,6 @@ pub(super) fn chunks(
 }
 
 /// [`export`] without the rendering.
-#[doc(hidden)]
 pub fn read_customers(
     reader: InvoiceReader,
     selection: Selection,

@@ -10,7 +10,6 @@ use super::pdf::{file, statement_layout};
 ///
 /// # Errors
 /// A font cannot be embedded.
-#[doc(hidden)]
 pub fn pdf(
     statement: &AccountStatement,
     issuer: &IssuerDocument,

@@ -48,7 +48,6 @@ impl InvoiceReader {
     }
 
     /// The same without its balances and its payment, for the accounting reports.
-    #[doc(hidden)]
     pub async fn with_amended(&self, customer: &AccountId, number: &str) -> Result<Invoice, Error> {
         let request = ShowBillsRequest { number: number.to_owned(), ..ShowBillsRequest::default() };
         let found = self.all(customer, request).await?.pop();
@@ -65,7 +64,6 @@ impl InvoiceReader {
     }
 
     /// Finds the rates of the taxes that a bill takes back and that its own terms lack, in its payer's other bills.
-    #[doc(hidden)]
     pub async fn find_earlier_rates(&self, invoice: &mut Invoice) -> Result<(), Error> {
         let taxes = invoice.body.lines.iter().filter(|line| line.kind() == LineKind::Tax);
         let mut missing = BTreeSet::from_iter(taxes.filter_map(|line| match &line.source {
@@ -93,7 +91,6 @@ impl InvoiceReader {
     }
 
     /// Tells a bill, and the one that it credits, which days of earlier fees their discounts cover.
-    #[doc(hidden)]
     pub async fn find_fee_shares(&self, invoice: &mut Invoice) -> Result<(), Error> {
         let (customer, mut next) = (invoice.body.root.clone(), Some(invoice));
         while let Some(invoice) = next {

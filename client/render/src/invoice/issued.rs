@@ -45,7 +45,6 @@ pub struct Seller {
 }
 
 /// Amounts that are owed for prepayments, by clause and currency.
-#[doc(hidden)]
 pub type Liabilities = BTreeMap<(String, Currency), Money>;
 
 /// A bill with its number.
@@ -85,10 +84,8 @@ pub struct AmendedBills {
     /// Their tax rates of 0, by service. The bill's own contract may not have them.
     pub zero_rates: BTreeMap<String, TaxRateDocument>,
     /// The rates of earlier bills whose taxes it takes back, by their texts. Only the tax reports read them.
-    #[doc(hidden)]
     pub earlier_rates: BTreeMap<String, TaxRateDocument>,
     /// The recipient of the latest of them. Only the list of reverse-charge sales reads it.
-    #[doc(hidden)]
     pub buyer: Option<BillToDocument>,
     /// The service periods on those of its own cycle, by service.
     pub periods: BTreeMap<String, Period>,
@@ -99,10 +96,8 @@ pub struct AmendedBills {
     /// The creditor identifier in the cluster's bank files, if the bill is debited.
     pub creditor_id: Option<String>,
     /// The liabilities that it clears, of prepayments that are booked at their face amounts. Only journals read them.
-    #[doc(hidden)]
     pub remainders: Liabilities,
     /// The days that its discounts cover of fees on earlier bills. Only the accounting reports read them.
-    #[doc(hidden)]
     pub fee_shares: FeeShares,
 }
 
@@ -127,7 +122,6 @@ impl Seller {
         }
     }
 
-    #[doc(hidden)]
     pub fn shared_terms(&self) -> &[SharedTerms] {
         &self.shared
     }

@@ -1,7 +1,6 @@
 //! An issued bill as a paper between two parties: who they are, what its first page sums up, and its printed form.
 //! Exports read the same.
 
-#[doc(hidden)]
 pub mod account_statement;
 mod amendment;
 mod compact_html;

@@ -46,7 +46,6 @@ pub struct Sum {
 }
 
 /// The bill that a void cancels. A void takes its sums from that bill, so that both are rounded and classified alike.
-#[doc(hidden)]
 pub fn voided_bill(invoice: &Invoice) -> Option<&Invoice> {
     invoice.refunds.as_deref().filter(|_| invoice.body.is_void())
 }

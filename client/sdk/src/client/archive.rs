@@ -1,9 +1,10 @@
-//! The setting of the usage archive. These calls need the cluster secret.
+//! The usage archive: its setting, which needs the cluster secret, and its records.
 
-use super::Client;
 use super::calls::calls;
+use super::{Client, Target};
 use crate::error::Error;
 use crate::proto;
+use crate::proto::rpc::usage::SETTINGS;
 
 calls! {
     usage_archive:
@@ -13,4 +14,17 @@ calls! {
     set_archive = SET(SetArchiveRequest) -> ArchiveStatus;
     /// Stops keeping new records.
     stop_archive = STOP(StopArchiveRequest) -> ArchiveStatus;
+}
+
+calls! {
+    records:
+    /// Lists a page of a customer's counted records, or groups them.
+    records = LIST(ListRecordsRequest) -> ListRecordsReply at customer;
+}
+
+impl Client {
+    /// Whether a usage archive is recording. Without one, the cluster drops the properties of records.
+    pub async fn keeps_properties(&self) -> Result<bool, Error> {
+        Ok(self.ask(Target::Any, SETTINGS, proto::UsageSettingsRequest {}).await?.keeps_properties)
+    }
 }

@@ -9,6 +9,7 @@ use futures::future::try_join_all;
 use prost::Message as _;
 use reckoner_core::base::hash::Hash;
 use reckoner_core::base::id::{ShardId, Slot};
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::time::Timestamp;
 use reckoner_core::placement::{ShardMap, slot_of};
@@ -100,7 +101,8 @@ async fn ask_shards(
         kept_in_shadow.extend(reply.kept_in_shadow);
         amendments.merge(reply.amendments).map_err(|error| ApiError::unavailable(error.to_string()))?;
         let Some(reason) = Reason::from_number(reply.reason as u8) else { continue };
-        let refusal = Refusal::new(reason, reply.detail);
+        let refusal =
+            Refusal { reason, detail: reply.detail, next_step: reply.next_step.as_deref().and_then(NextStep::named) };
         if let StepResult::Later(why) = StepResult::from(ApiError::from(refusal.clone())) {
             return Err(ApiError::unavailable(why));
         }
@@ -210,8 +212,9 @@ async fn here(
     Ok(RehearseReply { amendments: amendments.encode_to_vec().into(), ..reply })
 }
 
-fn rejected(command: usize, Refusal { reason, detail }: Refusal) -> RehearseReply {
-    RehearseReply { reason: reason.number().into(), detail, command: command as u32, ..RehearseReply::default() }
+fn rejected(command: usize, Refusal { reason, detail, next_step }: Refusal) -> RehearseReply {
+    let (reason, next_step) = (reason.number().into(), next_step.map(NextStep::name));
+    RehearseReply { reason, detail, next_step, command: command as u32, ..RehearseReply::default() }
 }
 
 /// The node's catalogues together with versions that are not stored.

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::time::{CycleId, DAY, Timestamp};
 use reckoner_integrations::bank::span::{KnownSpan, StatementSpan};
@@ -224,7 +225,7 @@ impl CommerceState {
         let next = "if both accounts are yours, import the statement with `new_account`";
         let detail =
             format!("the statement is for bank account {}, but the account on record is {own}; {next}", other.iban());
-        Err(Refusal::new(Reason::InvalidValue, detail))
+        Err(Refusal::new(Reason::InvalidValue, detail).with_next_step(NextStep::ImportNewAccount))
     }
 
     /// Applies a change; false where it changes nothing.

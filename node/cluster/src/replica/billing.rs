@@ -17,7 +17,7 @@ use reckoner_rating::annual::year_terms::YearTerms;
 use reckoner_rating::body::bill::{BillBody, postings};
 use reckoner_rating::body::codec;
 use reckoner_rating::input::FoldError;
-use reckoner_rating::invoicing::cycle::{Cycles, Late, Status, post};
+use reckoner_rating::invoicing::cycle::{Cycles, Status, post};
 use reckoner_rating::invoicing::kind::{Cause, Kind};
 use reckoner_rating::sales::Sale;
 use reckoner_runtime::workers;

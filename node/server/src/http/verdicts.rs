@@ -1,7 +1,6 @@
 //! The answer to usage: a verdict for each record, and the worst of them as the status. Whoever looks at nothing but
 //! the status loses nothing.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;

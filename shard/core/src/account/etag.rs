@@ -6,7 +6,6 @@ use super::tree::Hierarchy;
 
 impl Hierarchy {
     /// Log entries contain this value, so it must not change within a machine version.
-    #[doc(hidden)]
     pub fn etag(&self) -> String {
         let mut hasher = Xxh3::new();
         let mut add = |bytes: &[u8]| {

@@ -155,7 +155,6 @@ impl Calendar {
     }
 
     /// The same zone with another billing day.
-    #[doc(hidden)]
     pub fn with_day(&self, day: u8) -> Result<Calendar, String> {
         Calendar::from_packed_zone(day, self.packed_zone())
     }

@@ -19,6 +19,5 @@ pub mod text;
 pub mod time;
 pub mod wide;
 pub mod work;
-#[doc(hidden)]
 pub mod work_counts;
 pub mod zigzag;

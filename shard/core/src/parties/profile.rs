@@ -21,7 +21,6 @@ const TAX_ID_DIGITS_MIN: usize = 2;
 /// Kosovo has no ISO 3166 code, and this one is in common use.
 const KOSOVO: &str = "XK";
 
-#[doc(hidden)]
 pub const LOCATION_NEEDS_UPGRADE: &str =
     "`city`, `postal_code` and `state` need every node to run this release; finish the upgrade and try again";
 

@@ -1,7 +1,6 @@
 //! What is measured and how it is counted: the record, its packed form, series and their numbers, the counters, and how
 //! repeats are recognised.
 
-#[doc(hidden)]
 pub mod archive_rows;
 pub mod chunks;
 pub mod correction;

@@ -51,7 +51,6 @@ pub const PROPERTIES_BYTES_MAX: usize = 4_096;
 /// First byte of a batch without properties, which every release reads.
 pub const FORMAT: u8 = formats::USAGE_BATCH.oldest as u8;
 /// First byte of a batch with properties.
-#[doc(hidden)]
 pub const PROPERTIES_FORMAT: u8 = 2;
 /// The flag of a segment with properties.
 pub(super) const PROPERTIES_FLAG: u8 = 0b10_0000;

@@ -21,7 +21,6 @@ impl<'a> Batch<'a> {
     }
 
     /// The same batch in format 1.
-    #[doc(hidden)]
     pub fn without_properties(bytes: &[u8]) -> Result<Vec<u8>, Refusal> {
         let (mut plain, mut copied) = (vec![FORMAT], 1);
         Batch::read_each(bytes, |segment, span| {

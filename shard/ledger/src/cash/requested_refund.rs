@@ -1,24 +1,15 @@
 //! Refunds unapplied cash at a person's request.
 
-use reckoner_core::base::id::{Currency, check_name};
-use reckoner_core::base::money::{Money, SCALE};
+use reckoner_core::base::id::Currency;
+use reckoner_core::base::money::Money;
 use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
-use reckoner_core::base::time::DAY;
-use reckoner_core::base::wide::power_of_ten;
-use xxhash_rust::xxh3::xxh3_64;
 
-use crate::action::{Amount, PayerAction};
-use crate::by_hand::{same_or_conflict, taken};
-use crate::cash::collection::{COVERS_MAX, collection_day};
-use crate::cash::instrument::{INSTRUMENTS_MAX, Instrument, InstrumentState, Means};
-use crate::cash::payment::{Direction, Dispute, Payment, PaymentState, Route};
-use crate::cash::reference::Reference;
-use crate::day::Day;
-use crate::ledger::{ITEMS_MAX, Item, ItemKey, MEMORY_DAYS, total};
-use crate::notify::event::{EventKind, Signal};
-use crate::payer::{HOLD_DAYS_MAX, HOLDS_MAX, Hold};
-use crate::session::{AMOUNT_LIMIT, Session, invalid};
+use super::payment::{Direction, Dispute, PaymentState, Route};
+use super::reference::Reference;
+use crate::by_hand::{room, same_or_conflict, taken};
+use crate::ledger::{ITEMS_MAX, total};
+use crate::session::{Session, invalid};
 
 impl Session<'_> {
     pub(crate) fn pay_back(

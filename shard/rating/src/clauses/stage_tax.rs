@@ -21,7 +21,7 @@ use crate::adjustments::returned::ReturnedCharge;
 use crate::body::bill::{Line, Source};
 use crate::draft::{Draft, Terms};
 use crate::input::FoldError;
-use crate::invoicing::purchase_rounding::{Invoiced, has_invoiced, take_invoiced};
+use crate::invoicing::purchase_rounding::{InvoicedPart, has_invoiced, take_invoiced};
 use crate::usage::precision::{RELIABLE_DECIMALS, is_fraction, reliable_decimals};
 use crate::usage::usage_stage::ChargeReason;
 
@@ -70,7 +70,7 @@ impl Terms<'_> {
                     && (base.within.is_none() || self.input.rules.keeps_included_tax_rounding)
                 {
                     true => take_invoiced(self.input, (draft, exchange.as_ref()), Some((service, &line)), base.amount),
-                    false => Some(Invoiced::default()),
+                    false => Some(InvoicedPart::default()),
                 };
                 let add = |line: Line| {
                     let dimensions = || names.of(service, &clause.id);

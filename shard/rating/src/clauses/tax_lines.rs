@@ -12,7 +12,7 @@ use reckoner_terms::clauses::currency::{Exchange, PAYABLE_MAX};
 
 use crate::body::bill::{Line, Source};
 use crate::input::FoldInput;
-use crate::invoicing::purchase_rounding::Invoiced;
+use crate::invoicing::purchase_rounding::InvoicedPart;
 use crate::usage::precision::{RELIABLE_DECIMALS, is_fraction};
 
 /// A tax is rounded in the catalogue's currency if the smallest payable amount is worth more than this in it.
@@ -49,7 +49,7 @@ impl TaxLines {
     /// it, a second line takes the same off again. `None` on overflow.
     #[inline]
     pub fn add(&mut self, tax: Line, included: Option<Rate>, take: impl FnMut(Line)) -> Option<()> {
-        self.add_rest(tax, (included, Invoiced::default()), take)
+        self.add_rest(tax, (included, InvoicedPart::default()), take)
     }
 
     /// The same for a base of which a part is `invoiced`. That part keeps its tax.
@@ -57,7 +57,7 @@ impl TaxLines {
     pub fn add_rest(
         &mut self,
         mut tax: Line,
-        (included, invoiced): (Option<Rate>, Invoiced),
+        (included, invoiced): (Option<Rate>, InvoicedPart),
         mut take: impl FnMut(Line),
     ) -> Option<()> {
         let Source::Clause { clause, text, base, .. } = &mut tax.source else { return None };

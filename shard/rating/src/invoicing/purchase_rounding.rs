@@ -19,7 +19,7 @@ use crate::open_items::balances::amount_of;
 
 /// The part of a purchase, a tax base or a net total that invoices have rounded, and the result.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Invoiced {
+pub(crate) struct InvoicedPart {
     pub exact: Money,
     pub rounded: Money,
 }
@@ -108,14 +108,14 @@ pub(crate) fn take_invoiced(
     (draft, exchange): (&mut Draft<'_>, Option<&Exchange>),
     line: Option<(&str, &Line)>,
     charged: Money,
-) -> Option<Invoiced> {
+) -> Option<InvoicedPart> {
     let keys = keys(input, (draft.payer, exchange), line)?;
     let [exact, rounded] = keys.each_ref().map(|key| amount_of(&input.drawn, key));
     if exact <= Money::ZERO || exact > charged {
-        return Some(Invoiced::default());
+        return Some(InvoicedPart::default());
     }
     keys.iter().zip([exact, rounded]).try_for_each(|(key, amount)| draft.draw(key, Money::ZERO, amount))?;
-    Some(Invoiced { exact, rounded })
+    Some(InvoicedPart { exact, rounded })
 }
 
 /// The sum of the `lines` that sell a draft's prepayments.

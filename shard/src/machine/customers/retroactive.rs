@@ -19,7 +19,7 @@ use crate::machine::record::root_row::RootRow;
 const AMENDED_CYCLES_MAX: u32 = 36;
 
 /// The next steps for a contract that would change closed cycles.
-pub(super) const CONFIRM_OR_VOID: &str = "To keep the issued bills and bill only the difference, apply it as \
+pub(super) const CONFIRM_OR_VOID: &str = "To keep the issued bills and bill only the difference, apply it with \
      `retroactive`. To cancel a bill and issue it again, void the bill with this contract";
 
 impl ContractVersion {

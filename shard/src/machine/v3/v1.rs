@@ -203,14 +203,14 @@ impl CutWriter {
             });
             self.counters.push(((*item)?, sum.counted));
         }
-        #[cfg(test)]
-        injected_bug::meet(&mut self.counters);
 
         let (name, since) = (&plain.name, plain.since());
         let contract_hash = plain.profile.contract().map_or([0; 32], |standard| {
             standard.fill(name, self.dates.entry(since).or_insert_with(|| StartDates::of(since)), &mut self.contract);
             *blake3::hash(&self.contract).as_bytes()
         });
+        #[cfg(test)]
+        let contract_hash = injected_bug::meet(contract_hash);
         writer.write(terms, &PlainCustomer { name, since, contract_hash, counters: &self.counters })
     }
 }
@@ -333,14 +333,14 @@ fn is_drawn(plain: &PlainRoot) -> bool {
     draw.is_multiple_of(DRAWN_ONE_IN)
 }
 
-/// A bug that a test injects: the writer counts one record too many.
+/// A bug that a test injects: the writer names another contract.
 #[cfg(test)]
 pub mod injected_bug {
     use std::cell::Cell;
 
     thread_local!(pub static IS_ON: Cell<bool> = const { Cell::new(false) });
 
-    pub(super) fn meet(counters: &mut [super::ItemCounter]) {
-        counters.iter_mut().take(IS_ON.get().into()).for_each(|(_, (_, records))| *records += 1);
+    pub(super) fn meet(hash: [u8; 32]) -> [u8; 32] {
+        hash.map(|byte| byte ^ u8::from(IS_ON.get()))
     }
 }

@@ -230,7 +230,7 @@ fn a_clause_that_ends_before_its_version_gets_a_warning() {
         json!({"clauses": [{"id": "c", "mechanism": "fee", "amount": "5", "effective": "2025-12", "until": "2026-01"}]}),
         &[
             "clauses[0].until: clause c has no effect in this version, because it ends before 2026-01; remove the clause \
-           or give it later dates; to change an issued bill, use 'bills void'",
+           or give it later dates; to change an issued bill, void it",
         ],
     );
 }

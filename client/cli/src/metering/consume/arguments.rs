@@ -33,7 +33,7 @@ pub struct ConsumeArguments {
     /// Producer name for JSON usage records. The producer of a CloudEvent is its source
     #[arg(long, default_value = "kafka", value_name = "NAME")]
     pub producer: ProducerId,
-    /// Reject a CloudEvent whose data has a field that its meter does not declare, instead of ignoring the field
+    /// Reject a CloudEvent whose data has a field that its meter does not declare
     #[arg(long)]
     pub strict: bool,
     /// Exit after the records that the topic has now. Exits with 1 if any record was rejected

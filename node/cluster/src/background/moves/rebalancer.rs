@@ -11,7 +11,6 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use prost::Message as _;
 use reckoner_core::base::id::ShardId;
-use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_raft::error::Error;
 use reckoner_raft::group::{Group, Role, Status};
 use reckoner_raft::types::NodeId;

@@ -9,6 +9,7 @@ use reckoner_cluster::peers::calls;
 use reckoner_cluster::routing::context::Context;
 use reckoner_cluster::routing::{books, shard_client};
 use reckoner_core::base::id::Slot;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::time::{CycleId, Timestamp};
 use reckoner_core::placement::SLOTS;
@@ -48,7 +49,7 @@ pub async fn lock(context: &Arc<Context>, request: LockMonthRequest) -> Result<P
             task.count,
             task.customers.join(", ")
         );
-        return Err(Refusal::new(Reason::InUse, detail).into());
+        return Err(Refusal::new(Reason::InUse, detail).with_next_step(NextStep::ForceLock).into());
     }
     change_tables(context, &CommerceChange::LockMonth(month, at)).await?;
     list(context).await

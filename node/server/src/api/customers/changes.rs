@@ -7,6 +7,7 @@ use prost::Message as _;
 use reckoner_cluster::apply::{merge, opening, price_change, upgrade};
 use reckoner_cluster::routing::context::Context;
 use reckoner_core::base::id::CatalogueName;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::Reason;
 use reckoner_core::base::rules::Feature;
 use reckoner_core::base::time::{CycleId, DAY, Timestamp};
@@ -124,7 +125,7 @@ async fn check(context: &Arc<Context>, caller: &Caller, request: CheckRequest) -
         Err(ApiError::Refused(mut refusal)) if refusal.reason == Reason::EffectiveTooEarly && !request.retroactive => {
             let preview = retroactive::preview_rejected(context, caller, documents, &mut refusal.detail).await;
             jobs::list_corrections(&preview.corrections, &mut refusal.detail);
-            Err(refusal.into())
+            Err(refusal.with_next_step(preview.corrections.first().map(|_| NextStep::AmendRetroactively)).into())
         }
         Err(error) => Err(error),
     }

@@ -14,6 +14,7 @@ use reckoner_cluster::apply::opening::{self, JOB_ID_BYTES_MAX};
 use reckoner_cluster::metadata::command::{JobRow, StepState};
 use reckoner_cluster::peers::calls;
 use reckoner_cluster::routing::context::Context;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_runtime::error::{ApiError, refusal_out};
 use reckoner_runtime::internal::rpc::internal;
@@ -248,7 +249,9 @@ pub fn unless_refused(reply: JobReply) -> Result<JobReply, ApiError> {
     let Some(mut refusal) = reply.steps.iter().find_map(|step| step.refusal.clone()) else { return Ok(reply) };
     refusal.detail.extend(partial_note(&reply.job, &reply.steps));
     list_corrections(&reply.corrections, &mut refusal.detail);
-    Err(Refusal::new(reason_of(&refusal.reason).unwrap_or(Reason::InvalidDocument), refusal.detail).into())
+    let reason = reason_of(&refusal.reason).unwrap_or(Reason::InvalidDocument);
+    let next_step = reply.corrections.first().map(|_| NextStep::AmendRetroactively);
+    Err(Refusal { reason, detail: refusal.detail, next_step }.into())
 }
 
 /// Adds corrections to the message of an error, one on each line.

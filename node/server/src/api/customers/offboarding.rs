@@ -115,7 +115,7 @@ async fn check_no_commitment_is_due(
         day.date(),
         parts.join(", and ")
     );
-    Err(Refusal::new(Reason::ConfirmationRequired, detail).with_next_step(NextStep::EndCustomer).into())
+    Err(Refusal::new(Reason::ConfirmationRequired, detail).with_next_step(NextStep::ConfirmEnd).into())
 }
 
 /// Applies the action once the bills that are being computed for the customer are issued.

@@ -10,6 +10,7 @@ use reckoner_cluster::peers::calls;
 use reckoner_cluster::routing::books;
 use reckoner_cluster::routing::context::Context;
 use reckoner_core::base::money::Money;
+use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::time::Timestamp;
 use reckoner_core::placement::slot_of;
@@ -52,7 +53,7 @@ pub async fn record_file(
     let today = Day::of(caller::now(context));
     file.spans.retain(|own| own.has_entries() || day_in(own.day, today).is_ok());
 
-    repeats::sort_out(&mut file, &context.meta.state().commerce().statements, further).map_err(conflict)?;
+    repeats::sort_out(&mut file, &context.meta.state().commerce().statements, further).map_err(possible_duplicate)?;
     let (read, spans) = drop_known(context, file.entries, &file.spans, further).await?;
     record(context, read, spans).await
 }
@@ -103,9 +104,13 @@ async fn drop_known(
     }
 
     if !is_further {
-        repeats::check_dates(&known, count).map_err(conflict)?;
+        repeats::check_dates(&known, count).map_err(possible_duplicate)?;
     }
     Ok(new)
+}
+
+fn possible_duplicate(detail: String) -> Refusal {
+    conflict(detail).with_next_step(NextStep::ImportFurtherStatement)
 }
 
 fn conflict(detail: String) -> Refusal {

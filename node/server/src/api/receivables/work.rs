@@ -447,6 +447,7 @@ mod tests {
             commerce.files.insert(name.to_owned(), row);
         }
         let [task] = &of_cluster(&commerce)[..] else { panic!("one file is work") };
-        assert!(task.detail.ends_with("repeat 'bank file monday --paybacks'"), "{task:?}");
+        assert!(task.detail.contains("file of paybacks") && task.subject == "monday", "{task:?}");
+        assert_eq!(task.next_steps, ["create_bank_file"]);
     }
 }

@@ -6,9 +6,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{StreamExt as _, stream};
+use futures::StreamExt as _;
 use reckoner_cluster::routing::context::Context;
-use reckoner_cluster::routing::shard_client;
 use reckoner_core::placement::SLOTS;
 use reckoner_runtime::error::ApiError;
 use reckoner_sdk::client::{Client, ReportParts};

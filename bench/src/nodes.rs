@@ -155,7 +155,9 @@ impl Process {
         let create_token = async || {
             let client = Client::connect(std::slice::from_ref(&self.address), local::administrator()).await?;
             let grant = Some(Grant { roles: vec![Role::Auditor.into()], ..Grant::default() });
-            let request = CreateTokenRequest { name: format!("metrics-{}", self.pid()), grant, ..Default::default() };
+            // Some scenarios move the node's clock by years.
+            let (name, lifetime) = (format!("metrics-{}", self.pid()), "never".to_owned());
+            let request = CreateTokenRequest { name, grant, lifetime, ..Default::default() };
             anyhow::Ok(client.create_token(request).await?.text)
         };
         let token = self.metrics_token.get_or_try_init(create_token).await?;

@@ -1,5 +1,6 @@
 //! One payer's books, and what can be read off them. Only a [`crate::session::Session`] changes them.
 
+use postcard::ser_flavors::Size;
 use reckoner_core::base::hash::Hash;
 use reckoner_core::base::id::Currency;
 use reckoner_core::base::money::Money;
@@ -78,7 +79,17 @@ pub struct OpenCheckout {
 
 /// A payer's books between two changes, as [`Payer::pack`] has written them. Equal books have equal bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PackedPayer<'a>(pub &'a [u8]);
+pub struct PackedPayer<'a> {
+    pub bytes: &'a [u8],
+    /// The offset after the ledger and the payments, which may be long. It is not stored.
+    pub(crate) history_end: u32,
+}
+
+/// A [`PackedPayer`] that owns its bytes.
+pub struct PackedPayerBuf {
+    bytes: Vec<u8>,
+    history_end: u32,
+}
 
 /// A time for each of [`Queue::ALL`].
 pub type QueueTimes = [Option<Timestamp>; 6];
@@ -160,13 +171,37 @@ impl Queue {
         [Queue::Look, Queue::Errand, Queue::BankFile, Queue::Work, Queue::Recall, Queue::Opening];
 }
 
-impl PackedPayer<'_> {
-    pub fn unpack(self) -> Payer {
-        self.check().expect("bytes were packed here, or checked when their snapshot was read")
+impl PackedPayerBuf {
+    pub fn as_packed(&self) -> PackedPayer<'_> {
+        PackedPayer { bytes: &self.bytes, history_end: self.history_end }
+    }
+}
+
+impl<'a> PackedPayer<'a> {
+    /// Checks the bytes of a snapshot.
+    pub(crate) fn read(bytes: &'a [u8]) -> Result<Self, postcard::Error> {
+        let (payer, length) = Self::decode(bytes)?;
+        Ok(PackedPayer { bytes, history_end: payer.history_end(length) })
     }
 
-    pub(crate) fn check(self) -> Result<Payer, postcard::Error> {
-        let ((mut payer, positions), rest): ((Payer, Vec<Option<u8>>), _) = postcard::take_from_bytes(self.0)?;
+    pub fn unpack(self) -> Payer {
+        Self::decode(self.bytes).expect("bytes were packed here, or checked when their snapshot was read").0
+    }
+
+    /// Only the payer's terms, instruments, holds, steps and waiting purchase. Its history does not add to the time.
+    pub fn without_history(self) -> Payer {
+        let head = postcard::from_bytes::<(QueueTimes, Vec<PageId>, Option<Day>, _)>(self.bytes);
+        let terms = head.expect("a payer begins with these fields").3;
+        let (instruments, holds, steps, purchase) =
+            postcard::from_bytes(&self.bytes[self.history_end as usize..]).expect("these fields follow the payments");
+        Payer { terms, instruments, holds, steps, purchase, ..Payer::default() }
+    }
+
+    /// The payer, and the length of its fields without the instrument positions and the extension.
+    fn decode(bytes: &[u8]) -> Result<(Payer, usize), postcard::Error> {
+        let (mut payer, rest): (Payer, _) = postcard::take_from_bytes(bytes)?;
+        let length = bytes.len() - rest.len();
+        let (positions, rest): (Vec<Option<u8>>, _) = postcard::take_from_bytes(rest)?;
         if !rest.is_empty() {
             payer.extension = postcard::from_bytes(rest)?;
         }
@@ -175,43 +210,53 @@ impl PackedPayer<'_> {
             let own = payer.instruments.get(usize::from(at)).ok_or(postcard::Error::DeserializeBadEncoding)?;
             payment.instrument = Some((own.name.clone(), own.means.clone()));
         }
-        Ok(payer)
+        Ok((payer, length))
     }
 
     pub(crate) fn queued(self) -> QueueTimes {
-        postcard::from_bytes(self.0).expect("a payer begins with these times")
+        postcard::from_bytes(self.bytes).expect("a payer begins with these times")
     }
 
     pub fn pages(self) -> Vec<PageId> {
-        postcard::from_bytes::<(QueueTimes, _)>(self.0).expect("a payer's pages follow its times").1
+        postcard::from_bytes::<(QueueTimes, _)>(self.bytes).expect("a payer's pages follow its times").1
     }
 
     /// Decodes only as far as the ledger, which is several times faster than [`PackedPayer::unpack`].
     pub fn ledger(self) -> Ledger {
         type LeadingFields<'a> = (QueueTimes, Vec<PageId>, Option<Day>, Option<&'a str>, Ledger);
-        postcard::from_bytes::<LeadingFields<'_>>(self.0).expect("a payer begins with these fields").4
+        postcard::from_bytes::<LeadingFields<'_>>(self.bytes).expect("a payer begins with these fields").4
     }
 
     /// Whether it has a payment in memory. The id's bytes are looked for first, since a customer may have many payers.
     pub fn has_payment(self, id: PaymentId) -> bool {
-        self.0.windows(id.bytes().len()).any(|bytes| bytes == id.bytes()) && self.unpack().payment(id).is_some()
+        self.bytes.windows(id.bytes().len()).any(|bytes| bytes == id.bytes()) && self.unpack().payment(id).is_some()
     }
 }
 
 impl Payer {
     /// A payment whose instrument the payer still has is packed with that one's position in place of a copy.
-    pub fn pack(mut self) -> Vec<u8> {
+    pub fn pack(mut self) -> PackedPayerBuf {
         let take_copy = |payment: &mut Payment| {
             let at = self.instruments.iter().position(|own| payment.uses(&own.name, &own.means))?;
             payment.instrument = None;
             Some(u8::try_from(at).expect("a payer has few instruments"))
         };
         let positions: Vec<Option<u8>> = self.payments.iter_mut().map(take_copy).collect();
-        let packed = match self.extension == PayerExtension::default() {
-            true => postcard::to_allocvec(&(&self, positions)),
-            false => postcard::to_allocvec(&(&self, positions, &self.extension)),
+        let bytes = postcard::to_allocvec(&self).expect("a vector takes any number of bytes");
+        let history_end = self.history_end(bytes.len());
+        let bytes = match self.extension == PayerExtension::default() {
+            true => postcard::to_extend(&positions, bytes),
+            false => postcard::to_extend(&(positions, &self.extension), bytes),
         };
-        packed.expect("a vector takes any number of bytes")
+        PackedPayerBuf { bytes: bytes.expect("a vector takes any number of bytes"), history_end }
+    }
+
+    /// The offset after the payments, if all fields together take `length` bytes.
+    fn history_end(&self, length: usize) -> u32 {
+        let Payer { instruments, holds, steps, purchase, advances, payment_count, additions, used_names, .. } = self;
+        let rest = (instruments, holds, steps, purchase, advances, payment_count, additions, used_names, &self.set_offs);
+        let size: usize = postcard::serialize_with_flavor(&rest, Size::default()).expect("counting cannot fail");
+        u32::try_from(length - size).expect("a payer is smaller than 4 GiB")
     }
 
     /// The books as the payer is shown them. A write-off is our own note and forgives nothing, so its bill is open.

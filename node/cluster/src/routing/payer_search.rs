@@ -125,7 +125,7 @@ pub async fn here(context: &Arc<Context>, request: FindPayersRequest) -> Result<
                 .payers
                 .extend(found.map(|(root, payer)| PayerName { customer: root.to_string(), payer: payer.to_string() }));
             for ((root, payer), books) in data.books.payers(None).take_while(|_| !ids.is_empty()) {
-                let instruments = books.unpack().instruments;
+                let instruments = books.without_history().instruments;
                 let mandates = instruments
                     .iter()
                     .filter_map(|instrument| mandate_of([data.roots[*root].name(), payer], instrument));

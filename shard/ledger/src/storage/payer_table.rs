@@ -24,8 +24,8 @@ pub(super) struct PayerTable {
 /// Neighbours, at least one.
 #[derive(Clone, Debug, Default)]
 struct Block {
-    /// Each with the end of its bytes.
-    rows: Vec<(PayerKey, usize)>,
+    /// Each with the end of its bytes, and the end of its history within them.
+    rows: Vec<(PayerKey, u32, u32)>,
     bytes: Vec<u8>,
 }
 
@@ -55,7 +55,7 @@ impl PayerTable {
         }
         let (first, block) = &mut blocks[at];
         let block = Arc::make_mut(block);
-        block.put(key, payer.0);
+        block.put(key, payer);
         first.clone_from(&block.rows[0].0);
 
         // A large payer ends up alone, so that a change of its neighbours does not copy it.
@@ -79,7 +79,7 @@ impl PayerTable {
         let Some((_, block)) = blocks.get(at) else { return };
         let mut rest = Block::default();
         for (own, payer) in (0..block.rows.len()).map(|row| block.payer(row)).filter(|(own, _)| *own != key) {
-            rest.put(own.clone(), payer.0);
+            rest.put(own.clone(), payer);
         }
         match rest.rows.first() {
             Some((first, _)) => blocks[at] = (first.clone(), Arc::new(rest)),
@@ -95,25 +95,26 @@ impl PayerTable {
 
 impl Block {
     fn start_of(&self, row: usize) -> usize {
-        row.checked_sub(1).map_or(0, |before| self.rows[before].1)
+        row.checked_sub(1).map_or(0, |before| self.rows[before].1 as usize)
     }
 
     fn bytes_of(&self, row: usize) -> Range<usize> {
-        self.start_of(row)..self.rows[row].1
+        self.start_of(row)..self.start_of(row + 1)
     }
 
     fn payer(&self, row: usize) -> (&PayerKey, PackedPayer<'_>) {
-        (&self.rows[row].0, PackedPayer(&self.bytes[self.bytes_of(row)]))
+        (&self.rows[row].0, PackedPayer { bytes: &self.bytes[self.bytes_of(row)], history_end: self.rows[row].2 })
     }
 
-    fn put(&mut self, key: PayerKey, bytes: &[u8]) {
+    fn put(&mut self, key: PayerKey, PackedPayer { bytes, history_end }: PackedPayer<'_>) {
         let row = self.rows.binary_search_by(|row| row.0.cmp(&key)).unwrap_or_else(|row| {
             self.rows.reserve_exact(1);
-            self.rows.insert(row, (key, self.start_of(row)));
+            self.rows.insert(row, (key, self.start_of(row) as u32, 0));
             row
         });
         let old = self.bytes_of(row);
-        self.rows[row..].iter_mut().for_each(|(_, end)| *end = *end - old.len() + bytes.len());
+        self.rows[row].2 = history_end;
+        self.rows[row..].iter_mut().for_each(|(_, end, _)| *end = *end - old.len() as u32 + bytes.len() as u32);
         self.bytes = [&self.bytes[..old.start], bytes, &self.bytes[old.end..]].concat();
     }
 
@@ -121,7 +122,7 @@ impl Block {
         let half = self.rows.len() / 2;
         let start = self.start_of(half);
         let mut rest = Block { rows: self.rows.split_off(half), bytes: self.bytes.split_off(start) };
-        rest.rows.iter_mut().for_each(|(_, end)| *end -= start);
+        rest.rows.iter_mut().for_each(|(_, end, _)| *end -= start as u32);
         self.rows.shrink_to_fit();
         self.bytes.shrink_to_fit();
         rest
@@ -134,6 +135,10 @@ mod tests {
 
     use super::*;
 
+    fn packed(bytes: &[u8]) -> PackedPayer<'_> {
+        PackedPayer { bytes, history_end: bytes.len() as u32 / 2 }
+    }
+
     #[test]
     fn it_is_what_a_tree_is_and_copies_stay_as_they_were() {
         let (mut table, mut tree, mut copies) = (PayerTable::default(), BTreeMap::new(), Vec::new());
@@ -142,21 +147,21 @@ mod tests {
             let drawn = xxhash_rust::xxh3::xxh3_64(&step.to_le_bytes());
             let size = if step % 97 == 0 { 3 * BLOCK_BYTES } else { (drawn >> 32) as usize % 400 };
             let bytes = vec![step as u8; size];
-            table.insert(key(drawn), PackedPayer(&bytes));
+            table.insert(key(drawn), packed(&bytes));
             tree.insert(key(drawn), bytes);
             if step % 3 == 0 {
                 table.remove(&key(drawn >> 16));
                 tree.remove(&key(drawn >> 16));
             }
-            assert_eq!(table.get(&key(step)).map(|own| own.0), tree.get(&key(step)).map(Vec::as_slice));
+            assert_eq!(table.get(&key(step)), tree.get(&key(step)).map(|bytes| packed(bytes)));
             copies.extend((step % 1_000 == 0).then(|| (table.clone(), tree.clone())));
         }
         assert!(table.blocks.iter().all(|(_, own)| own.bytes.len() <= BLOCK_BYTES || own.rows.len() == 1));
 
         for (table, tree) in copies.into_iter().chain([(table, tree)]) {
             for from in (0..1_000).step_by(37).map(key) {
-                let rows = table.from(|own| *own < from).map(|(key, own)| (key, own.0));
-                assert!(rows.eq(tree.range(&from..).map(|(key, own)| (key, &own[..]))), "from {from:?}");
+                let rows = table.from(|own| *own < from);
+                assert!(rows.eq(tree.range(&from..).map(|(key, bytes)| (key, packed(bytes)))), "from {from:?}");
             }
         }
     }

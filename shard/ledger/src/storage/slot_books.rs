@@ -166,7 +166,7 @@ impl SlotBooks {
     pub fn remove_customer(&mut self, root: u32) {
         for key in Vec::from_iter(self.payers_of(root).map(|(key, _)| key.clone())) {
             // An empty payer leaves all queues.
-            self.put_payer(key.clone(), PackedPayer(&Payer::default().pack()));
+            self.put_payer(key.clone(), Payer::default().pack().as_packed());
             self.payers.remove(&key);
             self.sales.put_payer(&key, &PayerSales::default());
         }
@@ -398,11 +398,11 @@ impl SlotBooks {
         let encode = |part: BooksPart| postcard::to_allocvec(&part).expect("a vector takes any number of bytes");
         in_parts(self.payers(None), |rows| {
             let mut part = encode(BooksPart::Payers);
-            part.reserve(rows.iter().map(|(key, own)| key.1.as_str().len() + own.0.len() + 8).sum());
+            part.reserve(rows.iter().map(|(key, own)| key.1.as_str().len() + own.bytes.len() + 8).sum());
             for ((root, name), payer) in rows {
                 part.number(*root);
                 part.bytes(name.as_str().as_bytes());
-                part.bytes(payer.0);
+                part.bytes(payer.bytes);
             }
             sink(part);
         });
@@ -466,8 +466,7 @@ impl SlotBooks {
     fn read_payers(&mut self, mut rows: Unpacker<'_>) -> Result<(), String> {
         while !rows.is_empty() {
             let (root, name) = (rows.number()?, AccountId::new(rows.text()?).map_err(|why| why.to_string())?);
-            let payer = PackedPayer(rows.bytes()?);
-            payer.check().map_err(|error| format!("the ledger of payer '{name}' cannot be decoded: {error}"))?;
+            let payer = PackedPayer::read(rows.bytes()?).map_err(|error| format!("the ledger of payer '{name}' cannot be decoded: {error}"))?;
             self.put_payer((root, name), payer);
         }
         Ok(())

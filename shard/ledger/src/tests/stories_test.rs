@@ -531,8 +531,8 @@ fn a_payer_with_a_bill_a_card_and_a_payment_is_packed_small() {
     own.bill("80", "2026-10-01");
     own.go("2026-10-01");
     own.send();
-    let under_way = own.in_memory.clone().pack().len();
+    let under_way = own.in_memory.clone().pack().as_packed().bytes.len();
     own.tell(0, Received, "0");
-    let paid = own.in_memory.clone().pack().len();
+    let paid = own.in_memory.clone().pack().as_packed().bytes.len();
     assert!(under_way <= 200 && paid <= 230, "{under_way} bytes under way, {paid} when paid");
 }

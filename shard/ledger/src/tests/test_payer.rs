@@ -148,7 +148,7 @@ impl TestPayer {
             let ((in_memory, told), stored) = paged.finish_storing(page);
             assert_eq!(told, events, "{payer:#?}");
             assert!(in_memory.stores_on(&self.terms, self.today()).is_none_or(|day| day > self.today()));
-            assert_eq!(PackedPayer(&in_memory.clone().pack()).pages(), in_memory.pages);
+            assert_eq!(in_memory.clone().pack().as_packed().pages(), in_memory.pages);
             self.pages.extend(stored.map(|stored| (page, stored)));
             self.in_memory = in_memory;
         }
@@ -157,7 +157,10 @@ impl TestPayer {
 
         let name = &self.name;
         let packed = self.payer.clone().pack();
-        let packed = PackedPayer(&packed);
+        let packed = packed.as_packed();
+        assert_eq!(PackedPayer::read(packed.bytes), Ok(packed));
+        let Payer { terms, instruments, holds, steps, purchase, .. } = self.payer.clone();
+        assert_eq!(packed.without_history(), Payer { terms, instruments, holds, steps, purchase, ..Payer::default() });
         assert_eq!((&packed.unpack(), packed.queued()), (&self.payer, self.payer.queued));
         for kind in events {
             let event = Event { at: self.now, customer: Some(name.clone()), payer: Some(name.clone()), kind };

@@ -248,7 +248,7 @@ impl<'s> Screener<'s> {
         let cycle = root.calendar().cycle_at(self.now);
         Ok(call.accounts().find_map(|account| {
             let payer = root.settings().payer_of(account, cycle).unwrap_or(account);
-            let books = data.books.payer(&(self.customer, payer.clone())).map(PackedPayer::unpack)?;
+            let books = data.books.payer(&(self.customer, payer.clone())).map(PackedPayer::without_history)?;
             let mut denying = books.terms_of(policies).steps.iter().skip_while(|level| !level.deny);
             denying.find(|level| level.id == books.step()).map(|level| Denial::Dunning(level.id.clone()))
         }))

@@ -75,6 +75,6 @@ impl View {
     pub fn waiting_purchases(&self, root: &AccountId) -> Result<Vec<Purchase>, Refusal> {
         let data = self.slot_of_root(root)?;
         let payers = data.books.payers_of(data.root_number(root)?);
-        Ok(payers.filter_map(|(_, payer)| Some(payer.unpack().purchase?.purchase)).collect())
+        Ok(payers.filter_map(|(_, payer)| Some(payer.without_history().purchase?.purchase)).collect())
     }
 }

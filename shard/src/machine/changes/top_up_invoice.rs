@@ -42,7 +42,7 @@ impl View {
     pub fn has_card(&self, root: &AccountId) -> Result<bool, Refusal> {
         let data = self.slot_of_root(root)?;
         let mut instruments =
-            data.books.payers_of(data.root_number(root)?).flat_map(|(_, payer)| payer.unpack().instruments);
+            data.books.payers_of(data.root_number(root)?).flat_map(|(_, payer)| payer.without_history().instruments);
         Ok(instruments.any(|instrument| Route::of(&instrument.means) == Route::Provider))
     }
 
@@ -81,7 +81,7 @@ impl View {
         let is_paid_first = |invoice: &BillBody| {
             let payer = data.books.payer(&(customer, invoice.payer.clone()));
             after_payment
-                || !is_shadow && payer.is_some_and(|payer| payer.unpack().pays_by_card(invoice.currency, today))
+                || !is_shadow && payer.is_some_and(|payer| payer.without_history().pays_by_card(invoice.currency, today))
         };
         let purchase =
             invoice.filter(|invoice| invoice.payable > Money::ZERO && is_paid_first(invoice)).and_then(|invoice| {

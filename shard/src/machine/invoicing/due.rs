@@ -176,7 +176,7 @@ impl SlotData {
             }
         }
         hash.update(&row.late_records().to_le_bytes());
-        self.books.payers_of(root).for_each(|(_, payer)| hash.update(payer.0));
+        self.books.payers_of(root).for_each(|(_, payer)| hash.update(payer.bytes));
         hash.digest()
     }
 }

@@ -144,7 +144,7 @@ impl Bookkeeper<'_> {
         let has_sales = !sales.is_empty();
         let changes = sales.collect(Some(&payer.ledger), Day::of(self.now));
         let (is_empty, packed) = (payer == Payer::default(), payer.pack());
-        let packed = PackedPayer(&packed);
+        let packed = packed.as_packed();
         if events.is_empty() && changes.is_empty() && data.books.payer(key).map_or(is_empty, |known| known == packed) {
             return false;
         }
@@ -443,7 +443,7 @@ fn payer_of(data: &SlotData, id: PaymentId, action: &PayerAction) -> Result<Paye
     let has_account = |payer: &PackedPayer<'_>| {
         let PayerAction::TakeIn { payment, .. } = action else { return false };
         let mut named = payment.instrument.iter().map(|(_, means)| means);
-        named.any(|means| payer.unpack().instruments.iter().any(|own| own.means.is_of_same_account(means)))
+        named.any(|means| payer.without_history().instruments.iter().any(|own| own.means.is_of_same_account(means)))
     };
     let payers = || data.books.payers_of(id.home().1);
     let mut by_account = payers().filter(|(_, payer)| has_account(payer));

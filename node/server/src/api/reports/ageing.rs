@@ -108,7 +108,7 @@ fn debtor_out(
         name: scan.view().listed_name(&customer, payer.as_str()),
         customer: customer.to_string(),
         payer: payer.to_string(),
-        dunning_level: books.map_or(CLEAR.to_owned(), |own| own.unpack().step().to_owned()),
+        dunning_level: books.map_or(CLEAR.to_owned(), |payer| payer.without_history().step().to_owned()),
         open: Money(sums.open()).digits(currency),
         overdue: Money(sums.overdue).digits(currency),
         bands: sums.bands.map(|(sum, _)| Money(sum).digits(currency)).into(),

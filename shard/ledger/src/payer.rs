@@ -254,7 +254,8 @@ impl Payer {
     /// The offset after the payments, if all fields together take `length` bytes.
     fn history_end(&self, length: usize) -> u32 {
         let Payer { instruments, holds, steps, purchase, advances, payment_count, additions, used_names, .. } = self;
-        let rest = (instruments, holds, steps, purchase, advances, payment_count, additions, used_names, &self.set_offs);
+        let rest =
+            (instruments, holds, steps, purchase, advances, payment_count, additions, used_names, &self.set_offs);
         let size: usize = postcard::serialize_with_flavor(&rest, Size::default()).expect("counting cannot fail");
         u32::try_from(length - size).expect("a payer is smaller than 4 GiB")
     }

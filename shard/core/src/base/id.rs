@@ -222,7 +222,7 @@ impl Serialize for Currency {
 
 impl<'de> Deserialize<'de> for Currency {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let value = String::deserialize(deserializer)?;
+        let value = SmolStr::deserialize(deserializer)?;
         Self::new(&value).map_err(serde::de::Error::custom)
     }
 }

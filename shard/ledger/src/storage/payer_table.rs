@@ -82,7 +82,7 @@ impl PayerTable {
             rest.put(own.clone(), payer);
         }
         match rest.rows.first() {
-            Some((first, _)) => blocks[at] = (first.clone(), Arc::new(rest)),
+            Some((first, ..)) => blocks[at] = (first.clone(), Arc::new(rest)),
             None => drop(blocks.remove(at)),
         }
     }

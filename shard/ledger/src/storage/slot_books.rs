@@ -466,7 +466,8 @@ impl SlotBooks {
     fn read_payers(&mut self, mut rows: Unpacker<'_>) -> Result<(), String> {
         while !rows.is_empty() {
             let (root, name) = (rows.number()?, AccountId::new(rows.text()?).map_err(|why| why.to_string())?);
-            let payer = PackedPayer::read(rows.bytes()?).map_err(|error| format!("the ledger of payer '{name}' cannot be decoded: {error}"))?;
+            let payer = PackedPayer::read(rows.bytes()?)
+                .map_err(|error| format!("the ledger of payer '{name}' cannot be decoded: {error}"))?;
             self.put_payer((root, name), payer);
         }
         Ok(())

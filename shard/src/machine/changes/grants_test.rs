@@ -137,14 +137,9 @@ fn a_grant_that_a_close_overtakes_is_prepared_again_for_the_next_cycle() {
 }
 
 #[test]
-fn a_top_up_without_a_preview_is_the_same_command_and_reports_the_new_total() {
+fn simultaneous_top_ups_report_the_new_total() {
     let mut store = TestBillStore::new(None);
-    let commands = [top_up("a", "5"), top_up("b", "7"), top_up("a", "6")].map(|grant| {
-        let (view, request) = (store.shard.state.view(), ChangeRequest::Grant(grant.clone()));
-        let command = view.unchecked_top_up(&account("acme"), (&request, &[]), cycle("2024-09")).unwrap();
-        assert_eq!(command, prepare(&mut store, &grant));
-        command
-    });
+    let commands = [top_up("a", "5"), top_up("b", "7"), top_up("a", "6")].map(|grant| prepare(&mut store, &grant));
     let totals = commands.map(|command| match store.execute(command)?.0 {
         Done::ToppedUp(grant) => Ok(grant.amount.unwrap()),
         other => panic!("{other:?}"),

@@ -7,7 +7,7 @@ use reckoner_core::base::id::{AccountId, Currency};
 use reckoner_core::base::money::Money;
 use reckoner_core::base::problem::Problem;
 use reckoner_core::base::refusal::{Reason, Refusal};
-use reckoner_core::base::rules::{Feature, Rules, supports};
+use reckoner_core::base::rules::Rules;
 use reckoner_core::base::time::{CycleId, DAY, Timestamp};
 use reckoner_core::base::work::{CHECK_STEPS_MAX, Work};
 use reckoner_core::pricing::catalogue::Catalogue;
@@ -21,7 +21,7 @@ use reckoner_terms::changes::request::{ChangeRequest, Conditions, CustomerChange
 use reckoner_terms::contract::{Clause, Contract, Mechanism};
 use reckoner_terms::document::ChangeDocument;
 
-use super::revision::{Draft, Reviser, Revision, newest_catalogue, open_bills};
+use super::revision::{Draft, Reviser, Revision, newest_catalogue};
 use crate::machine::command::Command;
 use crate::machine::customers::amendment::{NO_CONTRACT, course};
 use crate::machine::customers::timing_warnings::{first_paid_cycle, still_cancelled, warning};
@@ -49,7 +49,15 @@ impl View {
     ) -> Result<Proposal, Refusal> {
         let row = &*self.root_row(root)?;
         row.check_not_halted()?;
-        let mut change = self.change_of(row, (request, documents), current);
+        let needs_invoices = matches!(&request, ChangeRequest::Grant(grant) if grant.needs_invoices());
+        let mut change = CustomerChange {
+            root: row.hierarchy.root.clone(),
+            request,
+            cycle: current.max(row.cycles.open),
+            invoiced: if needs_invoices { invoiced_amounts(documents) } else { Vec::new() },
+            quote: None,
+            conditions: Conditions::default(),
+        };
         let catalogue_of = &self.catalogue_lookup(row, blobs);
         let reviser = Reviser { row, change: &change, catalogue_of, machine: self.machine, now: self.stamp };
         let revision = reviser.revise(&Work::checking(CHECK_STEPS_MAX))?;
@@ -57,39 +65,6 @@ impl View {
         let mut proposal = Proposal { change, revision, warnings: Vec::new() };
         proposal.warnings = proposal.find_warnings(row, &*newest_catalogue(catalogue_of)?);
         Ok(proposal)
-    }
-
-    /// The command of a top-up. It has neither a price nor warnings, so only the shard checks it. `None` if the request
-    /// needs [`View::propose`].
-    pub fn unchecked_top_up(
-        &self,
-        root: &AccountId,
-        (request, documents): (&ChangeRequest, &[BillBody]),
-        current: CycleId,
-    ) -> Option<Command> {
-        let ChangeRequest::Grant(top_up @ GrantRequest::TopUp { .. }) = request else { return None };
-        let row =
-            self.root_row(root).ok().filter(|_| !top_up.has_lifetime() || supports(self.machine, Feature::Wallets))?;
-        let mut change = self.change_of(&row, (request.clone(), documents), current);
-        change.conditions.open_bills = Some(open_bills(&row.cycles));
-        Some(Command::ChangeCustomer(change.into()))
-    }
-
-    fn change_of(
-        &self,
-        row: &RootRow,
-        (request, documents): (ChangeRequest, &[BillBody]),
-        current: CycleId,
-    ) -> CustomerChange {
-        let needs_invoices = matches!(&request, ChangeRequest::Grant(grant) if grant.needs_invoices());
-        CustomerChange {
-            root: row.hierarchy.root.clone(),
-            request,
-            cycle: current.max(row.cycles.open),
-            invoiced: if needs_invoices { invoiced_amounts(documents) } else { Vec::new() },
-            quote: None,
-            conditions: Conditions::default(),
-        }
     }
 
     /// Roughly how many accounts, series and contract items a change of a customer has to read.

@@ -454,7 +454,7 @@ pub(super) fn newest_catalogue(catalogue_of: CatalogueOf<'_>) -> Result<Arc<Cata
 
 /// A hash of the open cycles and their bills. A grant might miss all bills, or rewrite a new one. No grant pays for a
 /// top-up.
-pub(super) fn open_bills(cycles: &Cycles) -> u64 {
+fn open_bills(cycles: &Cycles) -> u64 {
     let runs = cycles.off_cycle.iter().map(|bills| &bills.run).filter(|run| run.cause != Cause::TopUp);
     let runs = runs.chain(&cycles.run).filter(|run| run.cycle >= cycles.open).count();
     xxh3_64(format!("{}/{}/{runs}", cycles.open, cycles.ends_on.map_or(0, |day| day.0)).as_bytes())

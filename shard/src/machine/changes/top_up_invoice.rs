@@ -1,7 +1,6 @@
 //! Prices a top-up, and issues its invoice in the log entry that adds it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use reckoner_core::base::id::AccountId;
 use reckoner_core::base::money::Money;
@@ -16,7 +15,6 @@ use reckoner_ledger::payer::Purchase;
 use reckoner_rating::body::bill::{BillBody, postings};
 use reckoner_rating::body::codec::{body_hash, encode};
 use reckoner_rating::input::FoldInput;
-use reckoner_rating::invoicing::billing_run::BillingRunResult;
 use reckoner_rating::invoicing::cycle::{BillHash, post};
 use reckoner_rating::invoicing::difference::after;
 use reckoner_rating::invoicing::kind::{Cause, Kind};
@@ -30,16 +28,14 @@ use super::revision::Revision;
 use crate::machine::command::{BilledRoot, Effect};
 use crate::machine::customers::profiles::cycle_address::CycleAddress;
 use crate::machine::invoicing::contents::emit;
-use crate::machine::invoicing::cycles::newest_bills;
 use crate::machine::invoicing::run_inputs::RunContext;
 use crate::machine::numbering::selection::NumberRules;
 use crate::machine::query::View;
-use crate::machine::receivables::bookkeeping::Bookkeeper;
 use crate::machine::state::{Blobs, ContractVersion, RootRow, State};
 
 impl View {
     /// Whether a payer of the customer has a card, so that a top-up may have to wait for its payment.
-    pub fn has_card(&self, root: &AccountId) -> Result<bool, Refusal> {
+    fn has_card(&self, root: &AccountId) -> Result<bool, Refusal> {
         let data = self.slot_of_root(root)?;
         let mut instruments =
             data.books.payers_of(data.root_number(root)?).flat_map(|(_, payer)| payer.without_history().instruments);
@@ -81,7 +77,8 @@ impl View {
         let is_paid_first = |invoice: &BillBody| {
             let payer = data.books.payer(&(customer, invoice.payer.clone()));
             after_payment
-                || !is_shadow && payer.is_some_and(|payer| payer.without_history().pays_by_card(invoice.currency, today))
+                || !is_shadow
+                    && payer.is_some_and(|payer| payer.without_history().pays_by_card(invoice.currency, today))
         };
         let purchase =
             invoice.filter(|invoice| invoice.payable > Money::ZERO && is_paid_first(invoice)).and_then(|invoice| {
@@ -171,19 +168,13 @@ impl State {
         };
         let needs =
             NumberRules { catalogues, compiled: blobs }.needs_of_root(&live.data, &live.data.roots[number], &billed);
-        if !is_final || !needs.is_empty() {
-            live.hand_over_run(number, effects);
-            return Some(());
+        // The effect of a finished run would wake the leader, who has nothing to do for this one.
+        if is_final && needs.is_empty() && self.billed(slot, &[billed], 0, &mut Vec::new()).is_ok() {
+            emit(slot, cycle, body, effects);
+            effects.push(Effect::TopUpInvoiced);
+        } else {
+            self.slots[usize::from(slot.0)].as_mut()?.hand_over_run(number, effects);
         }
-
-        let (bills, postings) = (&billed.bills[..], &billed.postings[..]);
-        let (cycles, index) = (Arc::make_mut(&mut live.row_mut(number).cycles), self.index);
-        let result = BillingRunResult { cycle, index, bills, postings, archive: None };
-        cycles.finish_run(&result, self.stamp).expect("the run was just started");
-        let new = newest_bills(cycles, number, &billed).expect("the run has a bill");
-        Bookkeeper { catalogues, blobs, now: self.stamp, cluster: 0, machine: self.machine }.book(&mut live.data, new);
-        emit(slot, cycle, body, effects);
-        effects.push(Effect::TopUpInvoiced);
         Some(())
     }
 }

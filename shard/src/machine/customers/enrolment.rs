@@ -13,8 +13,6 @@ use reckoner_core::base::work::Work;
 use reckoner_core::parties::profile::{CustomerProfile, ProfileChange};
 use reckoner_core::placement::slot_of;
 use reckoner_core::pricing::catalogue::Catalogue;
-use reckoner_core::usage::series::NONE;
-use reckoner_rating::invoicing::cycle::Cycles;
 use reckoner_terms::contract::Contract;
 use reckoner_terms::document::ANY_CUSTOMER;
 use reckoner_terms::holdings::memo::Memo;
@@ -29,7 +27,7 @@ use super::versions::check_balances;
 use crate::machine::command::{Done, Enrolment};
 use crate::machine::metering::undated_usage::check_days;
 use crate::machine::record::customer::Customer;
-use crate::machine::record::root_row::{NO_DOCUMENT, RootRow};
+use crate::machine::record::root_row::RootRow;
 use crate::machine::record::template::Template;
 use crate::machine::state::{State, newest};
 
@@ -171,24 +169,9 @@ fn anybody() -> AccountId {
 
 fn new_row(name: &AccountId, enrolment: &Enrolment, template: Option<&Arc<Template>>, start_day: u8) -> RootRow {
     let Enrolment { catalogue, first, close, grace, wave, .. } = enrolment;
-    RootRow {
-        hierarchy: Arc::new(Hierarchy::single(name, catalogue, *first, *close, *grace).in_wave(wave.clone())),
-        document: NO_DOCUMENT,
-        catalogue: 0,
-        contracts: Arc::new(Vec::from_iter(template.map(|template| template.version(name, *first, start_day)))),
-        cycles: Arc::new(Cycles::new(*first)),
-        jobs: Arc::default(),
-        series: 0,
-        newest: NONE,
-        halted: None,
-        plain_until: *first,
-        is_imported: false,
-        start_day,
-        residence: Default::default(),
-        location: Default::default(),
-        earlier_addresses: Vec::new(),
-        past_grants: Default::default(),
-    }
+    let hierarchy = Hierarchy::single(name, catalogue, *first, *close, *grace).in_wave(wave.clone());
+    let contracts = Arc::new(Vec::from_iter(template.map(|template| template.version(name, *first, start_day))));
+    RootRow { contracts, start_day, ..RootRow::new(hierarchy) }
 }
 
 /// Compiles a standard contract for the placeholder, who has `hierarchy`.

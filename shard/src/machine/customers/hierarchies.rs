@@ -17,8 +17,7 @@ use reckoner_core::base::work::{APPLY_STEPS_MAX, Work};
 use reckoner_core::placement::slot_of;
 use reckoner_core::pricing::catalogue::Catalogue;
 use reckoner_core::usage::counter::{Meta, SideCell};
-use reckoner_core::usage::series::{MEMBERS_PER_SLOT_MAX, NONE};
-use reckoner_rating::invoicing::cycle::Cycles;
+use reckoner_core::usage::series::MEMBERS_PER_SLOT_MAX;
 use reckoner_terms::contract::Contract;
 use reckoner_terms::document::ContractDocument;
 
@@ -174,34 +173,13 @@ impl State {
         check_root_room(live)?;
         live.check_reusable(&document.root, document.cycles.first)?;
         let number = live.data.roots.len() as u32;
-        let hierarchy = Arc::new(Hierarchy::create(document));
+        let mut row = RootRow::new(Hierarchy::create(document));
+        let hierarchy = row.hierarchy.clone();
         check_member_room(live, number, &hierarchy)?;
         note_arrivals(live, None, &hierarchy, stamp)?;
-        let mut jobs = Arc::default();
-        remember(&mut jobs, job);
-        let catalogue = catalogue_number(live, &document.catalogue);
-        let row = RootRow {
-            hierarchy: hierarchy.clone(),
-            document: *blake3::hash(bytes).as_bytes(),
-            catalogue,
-            contracts: Arc::default(),
-            cycles: Arc::new(Cycles {
-                calendar: hierarchy.calendar.clone(),
-                ends_on: hierarchy.ends_on,
-                ..Cycles::new(document.cycles.first)
-            }),
-            jobs,
-            series: 0,
-            newest: NONE,
-            halted: None,
-            plain_until: document.cycles.first,
-            is_imported: false,
-            start_day: 1,
-            residence: Default::default(),
-            location: Default::default(),
-            earlier_addresses: Vec::new(),
-            past_grants: Default::default(),
-        };
+        remember(&mut row.jobs, job);
+        row.catalogue = catalogue_number(live, &document.catalogue);
+        row.document = *blake3::hash(bytes).as_bytes();
         live.push_customer(Customer::new(row, false));
         add_members(live, number, &hierarchy);
         Ok(Done::Changed)

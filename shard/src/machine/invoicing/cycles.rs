@@ -182,7 +182,7 @@ fn is_repeated(cycles: &Cycles, billed: &BilledRoot, is_in_page: bool) -> bool {
 }
 
 /// The bills that were just recorded, with their envelopes; `None` where there are none.
-pub(in crate::machine) fn newest_bills(cycles: &Cycles, root: u32, billed: &BilledRoot) -> Option<NewBills> {
+fn newest_bills(cycles: &Cycles, root: u32, billed: &BilledRoot) -> Option<NewBills> {
     let (bills, run, inputs) = match billed.run {
         Some(index) => {
             let OffCycleBills { run, bills, .. } = cycles.off_cycle.last().filter(|own| own.run.index == index)?;

@@ -12,6 +12,7 @@ use reckoner_core::base::time::{CycleId, Timestamp};
 use reckoner_core::parties::location::Location;
 use reckoner_core::parties::residence::Residence;
 use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::usage::series::NONE;
 use reckoner_rating::invoicing::billing_run::Plan;
 use reckoner_rating::invoicing::cycle::Cycles;
 use reckoner_terms::changes::past_grants::PastGrants;
@@ -69,6 +70,29 @@ pub struct EarlierAddress {
 }
 
 impl RootRow {
+    /// The row of a customer that is created, by a document, an import or a sign-up.
+    pub(in crate::machine) fn new(hierarchy: Hierarchy) -> RootRow {
+        let (first, calendar, ends_on) = (hierarchy.first, hierarchy.calendar.clone(), hierarchy.ends_on);
+        RootRow {
+            hierarchy: Arc::new(hierarchy),
+            document: NO_DOCUMENT,
+            catalogue: 0,
+            contracts: Arc::default(),
+            cycles: Arc::new(Cycles { calendar, ends_on, ..Cycles::new(first) }),
+            jobs: Arc::default(),
+            series: 0,
+            newest: NONE,
+            halted: None,
+            plain_until: first,
+            is_imported: false,
+            start_day: 1,
+            residence: Residence::default(),
+            location: Location::default(),
+            earlier_addresses: Vec::new(),
+            past_grants: PastGrants::default(),
+        }
+    }
+
     /// What may be due outside closes at a stamp.
     pub(in crate::machine) fn plan(&self, stamp: Timestamp) -> Plan<'_> {
         let cycles = &self.cycles;

@@ -2,25 +2,22 @@
 
 use std::sync::Arc;
 
+use reckoner_cluster::routing::books;
 use reckoner_cluster::routing::context::Context;
-use reckoner_cluster::routing::{books, shard_client};
 use reckoner_core::base::id::{AccountId, ClauseId, Currency};
 use reckoner_core::base::money::Money;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::time::CycleId;
-use reckoner_core::placement::slot_of;
 use reckoner_core::pricing::lifetime::Lifetime;
 use reckoner_ledger::action::PayerAction;
 use reckoner_ledger::payer::Purchase;
-use reckoner_rating::body::bill::BillBody;
 use reckoner_runtime::error::ApiError;
 use reckoner_sdk::proto::rpc::amendments::Amendments;
 use reckoner_sdk::proto::{
     AddAccountReply, AddAccountRequest, EndGrantRequest, GrantCouponRequest, GrantCreditRequest, GrantReply,
     SetAutoTopUpRequest, StopAutoTopUpRequest, TopUpRequest,
 };
-use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
-use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::command::{Command, Done};
 use reckoner_terms::changes::grant_request::{Benefit, ClauseGrant, GrantRequest};
 use reckoner_terms::changes::grants::AutoTopUpDocument;
 use reckoner_terms::changes::request::{ChangeRequest, GrantSummary};
@@ -138,11 +135,12 @@ impl AmendmentsService {
     ) -> Result<Response<GrantReply>, Status> {
         amendment::check_may_amend(caller)?;
         let (context, root) = (&self.0, &wire::account_in(root)?);
-        if !after_payment && let Some(reply) = add_top_up(context, (caller, root), &request).await? {
-            return Ok(Response::new(reply));
-        }
         let attempt = || prepare(context, root, request.clone(), after_payment);
-        let ((reply, is_purchase), done) = amendment::commit(context, (caller, root), attempt).await?;
+        let ((mut reply, currency, is_purchase), done) = amendment::commit(context, (caller, root), attempt).await?;
+        if let Done::ToppedUp(grant) = &done {
+            // The total includes top-ups that were added since the preview.
+            reply.amount = grant.amount.map(|amount| amount.digits(currency));
+        }
         let verdict = match done {
             _ if is_purchase && done != Done::Bought && after_payment => "waiting",
             _ if is_purchase && done != Done::Bought => await_payment(context, root, &request).await?,
@@ -176,57 +174,23 @@ fn is_top_up(purchase: &Purchase, request: &ChangeRequest) -> bool {
     *purchase.action == *Purchase::TOP_UP && *purchase.id == **id
 }
 
-/// Sends a top-up without a preview, unless a card may have to pay it first. Returns `None` if nothing was added, for
-/// which the preview finds the reason.
-async fn add_top_up(
-    context: &Arc<Context>,
-    (caller, root): (&Caller, &AccountId),
-    request: &ChangeRequest,
-) -> Result<Option<GrantReply>, ApiError> {
-    if !matches!(request, ChangeRequest::Grant(GrantRequest::TopUp { .. })) {
-        return Ok(None);
-    }
-    let (view, documents) = read_for(context, root, request).await?;
-    if view.has_card(root)? {
-        return Ok(None);
-    }
-    let hierarchy = view.hierarchy(root)?;
-    let currency = amendment::newest_catalogue(context, &view, &hierarchy).await?.currency;
-    let (current, request) = (hierarchy.calendar.cycle_at(caller::now(context)), request.clone());
-    let lines: usize = documents.iter().map(|document| document.lines.len()).sum();
-    let command = move || Ok(view.unchecked_top_up(&hierarchy.root, (&request, &documents), current));
-    let Some(command) = texts::by_size(context, lines, command).await? else { return Ok(None) };
-    let (_, outcomes, _) =
-        shard_client::execute_in(context, slot_of(root.as_str()), &[caller.audited(root, command)]).await?;
-    let Some(CommandOutcome::Done(Done::ToppedUp(grant))) = outcomes.into_iter().next() else { return Ok(None) };
-    Ok(Some(GrantReply { verdict: "changed".to_owned(), ..reply_of(*grant, currency) }))
-}
-
-/// The customer once its earlier purchases are done, and the documents that the request must not rewrite.
-async fn read_for(
-    context: &Arc<Context>,
-    root: &AccountId,
-    request: &ChangeRequest,
-) -> Result<(Arc<View>, Vec<BillBody>), ApiError> {
-    let waits = matches!(request, ChangeRequest::Grant(GrantRequest::TopUp { .. }));
-    let comes_first = |other: &Purchase| waits && !is_top_up(other, request);
-    let view = amendment::after_pending_payments(context, root, comes_first).await?;
-    match request {
-        ChangeRequest::Grant(grant) if grant.needs_invoices() => {
-            amendment::after_pending_bills(context, root, view).await
-        }
-        _ => Ok((view, Vec::new())),
-    }
-}
-
-/// The reply without its verdict, whether a card is charged first, and the command unless there is nothing to do.
+/// The reply without its verdict, its currency, whether a card is charged first, and the command if one is needed.
 async fn prepare(
     context: &Arc<Context>,
     root: &AccountId,
     request: ChangeRequest,
     after_payment: bool,
-) -> Result<((GrantReply, bool), Option<Command>), ApiError> {
-    let (mut view, documents) = read_for(context, root, &request).await?;
+) -> Result<((GrantReply, Currency, bool), Option<Command>), ApiError> {
+    let adds_credit = matches!(request, ChangeRequest::Grant(GrantRequest::TopUp { .. }));
+    let comes_first = |other: &Purchase| adds_credit && !is_top_up(other, &request);
+    let view = amendment::after_pending_payments(context, root, comes_first).await?;
+    let (mut view, documents) = match &request {
+        ChangeRequest::Grant(grant) if grant.needs_invoices() => {
+            amendment::after_pending_bills(context, root, view).await?
+        }
+        _ => (view, Vec::new()),
+    };
+
     // A lifetime counts from today, and an idle shard has an old stamp.
     Arc::make_mut(&mut view).stamp = view.stamp.max(caller::now(context));
     let hierarchy = view.hierarchy(root)?;
@@ -236,17 +200,16 @@ async fn prepare(
     let (current, node) = (hierarchy.calendar.cycle_at(caller::now(context)), context.clone());
     texts::by_size(context, size, move || {
         let (root, blobs) = (&hierarchy.root, node.catalogues.as_ref());
-        let is_top_up = matches!(request, ChangeRequest::Grant(GrantRequest::TopUp { .. }));
         let mut proposal = view.propose(root, (request, &documents), current, blobs)?;
         let warnings = proposal.warnings.iter().map(ToString::to_string).collect();
         let reply = GrantReply { warnings, ..reply_of(proposal.grant(), currency) };
-        let purchase = match is_top_up && proposal.effective().is_some() {
+        let purchase = match adds_credit && proposal.effective().is_some() {
             true => view.top_up_purchase((&mut proposal, after_payment), &documents, blobs)?,
             false => None,
         };
-        let Some((payer, purchase)) = purchase else { return Ok(((reply, false), proposal.command())) };
+        let Some((payer, purchase)) = purchase else { return Ok(((reply, currency, false), proposal.command())) };
         let buy = books::of_payer(root, &payer, PayerAction::Buy(purchase.into()));
-        Ok(((reply, true), Some(books::command(&node, buy))))
+        Ok(((reply, currency, true), Some(books::command(&node, buy))))
     })
     .await
 }

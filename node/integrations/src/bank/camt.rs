@@ -301,7 +301,7 @@ fn read_entry(entry: Element, currency: &str, keys: &mut KeyMaker) -> Result<Vec
 
     // Whoever sends a transfer chooses its ids, so they prove nothing even where they look like ours.
     let is_transfer =
-        |own: Element| own.text("BkTxCd/Domn/Fmly/Cd").is_some_and(|own| TRANSFER_FAMILIES.contains(&own));
+        |node: Element| node.text("BkTxCd/Domn/Fmly/Cd").is_some_and(|code| TRANSFER_FAMILIES.contains(&code));
     let has_details = parts.len() >= details.len();
     let is_whole = parts.len() == 1;
     for (at, part) in parts.iter_mut().enumerate() {

@@ -160,7 +160,7 @@ mod tests {
 
         for (table, tree) in copies.into_iter().chain([(table, tree)]) {
             for from in (0..1_000).step_by(37).map(key) {
-                let rows = table.from(|own| *own < from);
+                let rows = table.from(|key| *key < from);
                 assert!(rows.eq(tree.range(&from..).map(|(key, bytes)| (key, packed(bytes)))), "from {from:?}");
             }
         }

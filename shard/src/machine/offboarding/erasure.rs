@@ -25,10 +25,10 @@ impl State {
 
         let mut removals = Vec::new();
         for ((_, payer), books) in live.data.books.payers_of(number) {
-            removals.extend(books.without_history().instruments.into_iter().map(|own| SlotAction::Payer {
+            removals.extend(books.without_history().instruments.into_iter().map(|instrument| SlotAction::Payer {
                 root: root.clone(),
                 payer: payer.clone(),
-                action: PayerAction::RemoveInstrument { name: own.name },
+                action: PayerAction::RemoveInstrument { name: instrument.name },
             }));
         }
         let count = removals.len() as u32;

@@ -443,7 +443,9 @@ fn payer_of(data: &SlotData, id: PaymentId, action: &PayerAction) -> Result<Paye
     let has_account = |payer: &PackedPayer<'_>| {
         let PayerAction::TakeIn { payment, .. } = action else { return false };
         let mut named = payment.instrument.iter().map(|(_, means)| means);
-        named.any(|means| payer.without_history().instruments.iter().any(|own| own.means.is_of_same_account(means)))
+        named.any(|means| {
+            payer.without_history().instruments.iter().any(|instrument| instrument.means.is_of_same_account(means))
+        })
     };
     let payers = || data.books.payers_of(id.home().1);
     let mut by_account = payers().filter(|(_, payer)| has_account(payer));

@@ -31,11 +31,11 @@ use reckoner_core::pricing::catalogue::Catalogue;
 use reckoner_core::pricing::compile::ladder::number;
 use reckoner_core::pricing::limits::CLAUSES_MAX;
 use reckoner_core::pricing::order::check_order;
+use reckoner_core::pricing::scope::Scope;
 
 use crate::changes::grants::GrantsDocument;
 use crate::checks::known_names::KnownNames;
 use crate::clauses::agreement::AgreementDocument;
-use crate::clauses::scope::Scope;
 use crate::clauses::year::{AnnualMeasure, YEARS_MAX, Yearly};
 use crate::contract::{Clause, Contract, Mechanism};
 use crate::document::scope::LadderPeriod;

@@ -12,6 +12,7 @@ use reckoner_core::base::time::{CycleId, Period, Timestamp, YEAR};
 use reckoner_core::pricing::active::Span;
 use reckoner_core::pricing::entitlements::cap::Entitlements;
 use reckoner_core::pricing::order::{Stage, bits_of};
+use reckoner_core::pricing::scope::{Granularity, Scope, Subject};
 
 use crate::balance::{BalanceKey, BalanceKind};
 use crate::clauses::agreement::Agreements;
@@ -22,7 +23,6 @@ use crate::clauses::fee::{CustomLine, Fee, Limit, PercentFee};
 use crate::clauses::percent::{Percent, Trigger};
 use crate::clauses::prepayment::Prepayment;
 use crate::clauses::private_rate::PrivateRate;
-use crate::clauses::scope::{Granularity, Scope, Subject};
 use crate::clauses::tax::Tax;
 use crate::clauses::tiered_rate::TieredRate;
 use crate::clauses::usage_commitment::UsageCommitment;

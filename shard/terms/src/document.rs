@@ -11,6 +11,7 @@ use reckoner_core::base::id::{AccountId, GroupName};
 use reckoner_core::base::time::{CycleId, CycleOrDay, Timestamp};
 use reckoner_core::base::work_counts::{CONTRACT_PARSES, CONTRACT_SERIALISATIONS};
 use reckoner_core::parties::party::BillToDocument;
+use reckoner_core::pricing::document::scope::ScopeDocument;
 use reckoner_core::pricing::entitlements::document::{CapDocument, Features};
 use reckoner_core::pricing::order::Stage;
 use serde::{Deserialize, Serialize};
@@ -21,7 +22,6 @@ use self::clause::{
     VolumeDocument, WaiverDocument,
 };
 use self::commitment::{CommitmentDocument, UsageCommitmentDocument};
-use self::scope::ScopeDocument;
 use crate::changes::grants::GrantsDocument;
 use crate::clauses::agreement::AgreementDocument;
 

@@ -7,6 +7,7 @@ pub mod plan;
 pub mod pool;
 pub mod price;
 pub mod record;
+pub mod scope;
 
 use std::collections::BTreeMap;
 

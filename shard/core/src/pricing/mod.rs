@@ -18,6 +18,7 @@ pub mod pool;
 pub mod postal;
 pub mod rate;
 pub mod rounding;
+pub mod scope;
 mod seat_tiers;
 pub mod selector;
 pub mod self_service;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use reckoner_core::base::time::CycleId;
 use reckoner_core::pricing::catalogue::Catalogue;
-use reckoner_terms::clauses::scope::{Granularity, Subject};
+use reckoner_core::pricing::scope::{Granularity, Subject};
 use reckoner_terms::contract::Contract;
 
 use crate::usage::usage_stage::PricedSeries;

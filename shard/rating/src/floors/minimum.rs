@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use reckoner_core::base::id::AccountId;
 use reckoner_core::base::money::{Money, checked_sum};
+use reckoner_core::pricing::scope::Scope;
 use reckoner_terms::balance::{BalanceKey, BalanceKind};
 use reckoner_terms::clauses::fee::Limit;
 use reckoner_terms::clauses::floor::Floor;
-use reckoner_terms::clauses::scope::Scope;
 use reckoner_terms::contract::Clause;
 use reckoner_terms::document::scope::Per;
 

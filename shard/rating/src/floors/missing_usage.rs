@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use reckoner_core::base::id::AccountId;
 use reckoner_core::base::money::{Money, Rate};
 use reckoner_core::base::time::Timestamp;
+use reckoner_core::pricing::scope::Subject;
 use reckoner_terms::clauses::coverage::Coverage;
-use reckoner_terms::clauses::scope::Subject;
 use reckoner_terms::contract::{Clause, Mechanism};
 
 use super::true_up::MissingUsage;

@@ -9,9 +9,9 @@ use reckoner_core::base::id::ClauseId;
 use reckoner_core::base::money::{Money, checked_sum};
 use reckoner_core::base::time::Timestamp;
 use reckoner_core::pricing::order::Stage;
+use reckoner_core::pricing::scope::Subject;
 use reckoner_core::usage::series::SeriesKey;
 use reckoner_terms::balance::BalanceKind;
-use reckoner_terms::clauses::scope::Subject;
 use reckoner_terms::contract::{Contract, Mechanism};
 
 use super::purchase_rounding::post_rounding;

@@ -6,11 +6,11 @@ use reckoner_core::base::id::ClauseId;
 use reckoner_core::base::money::Money;
 use reckoner_core::base::next_step::NextStep;
 use reckoner_core::base::refusal::{Reason, Refusal};
+use reckoner_core::pricing::document::scope::ScopeDocument;
 use reckoner_core::pricing::limits::PATTERNS_MAX;
 use reckoner_core::pricing::order::Stage;
 use reckoner_core::pricing::selector::PatternTexts;
 use reckoner_terms::changes::request::WalletRefund;
-use reckoner_terms::document::scope::ScopeDocument;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::amounts::{key_of, priced};

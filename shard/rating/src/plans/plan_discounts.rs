@@ -13,13 +13,14 @@ use reckoner_core::pricing::active::Span;
 use reckoner_core::pricing::anchor::months_after;
 use reckoner_core::pricing::catalogue::{Discount, DiscountSize, Plan};
 use reckoner_core::pricing::document::plan::DiscountBase;
+use reckoner_core::pricing::document::scope::ScopeDocument;
 use reckoner_core::pricing::order::Stage;
+use reckoner_core::pricing::scope::Scope;
 use reckoner_core::pricing::selector::PatternTexts;
 use reckoner_terms::clauses::credit::FixedDiscount;
 use reckoner_terms::clauses::percent::Percent;
-use reckoner_terms::clauses::scope::Scope;
 use reckoner_terms::contract::{Clause, Mechanism};
-use reckoner_terms::document::scope::{Per, PercentBase, ScopeDocument};
+use reckoner_terms::document::scope::{Per, PercentBase};
 use reckoner_terms::subscriptions::subscription::{SubscribedItem, Subscriber, Subscription};
 use reckoner_terms::subscriptions::timeline::Phase;
 

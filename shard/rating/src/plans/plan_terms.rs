@@ -14,7 +14,7 @@ use reckoner_core::pricing::active::Span;
 use reckoner_core::pricing::catalogue::{Catalogue, Plan, PriceIndex, SkuIndex};
 use reckoner_core::pricing::document::fee::Prorate;
 use reckoner_core::pricing::document::pool::PoolPeriod;
-use reckoner_terms::clauses::scope::Subject;
+use reckoner_core::pricing::scope::Subject;
 use reckoner_terms::contract::{Clause, Contract};
 use reckoner_terms::document::Settle;
 use reckoner_terms::subscriptions::subscription::{SubscribedItem, Subscription};

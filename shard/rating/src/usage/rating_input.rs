@@ -11,9 +11,9 @@ use reckoner_core::base::time::{Period, Timestamp};
 use reckoner_core::pricing::catalogue::{Catalogue, MeterIndex, SkuIndex};
 use reckoner_core::pricing::document::record::with_size;
 use reckoner_core::pricing::document::{Aggregation, Bucket};
+use reckoner_core::pricing::scope::Subject;
 use reckoner_core::usage::series::SeriesKey;
 use reckoner_terms::clauses::agreement::Agreements;
-use reckoner_terms::clauses::scope::Subject;
 use reckoner_terms::contract::{Clause, Contract};
 
 use super::attribute::netted;

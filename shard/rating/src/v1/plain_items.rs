@@ -4,7 +4,7 @@
 use reckoner_core::base::id::AccountId;
 use reckoner_core::base::money::Quantity;
 use reckoner_core::base::time::Timestamp;
-use reckoner_terms::clauses::scope::Subject;
+use reckoner_core::pricing::scope::Subject;
 
 use super::memo::Memo;
 use super::plain_codec::PartId;

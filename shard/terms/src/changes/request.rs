@@ -3,12 +3,12 @@
 use reckoner_core::base::id::{AccountId, Currency};
 use reckoner_core::base::money::Money;
 use reckoner_core::base::time::{CycleId, CycleOrDay, Timestamp};
+use reckoner_core::pricing::document::scope::ScopeDocument;
 use serde::{Deserialize, Serialize};
 
 use super::grant_request::GrantRequest;
 use super::grants::InvoicedDocument;
 use crate::document::clause::{CreditDocument, CreditStage};
-use crate::document::scope::ScopeDocument;
 use crate::document::{ChangeDocument, ClauseDocument, SubscriptionDocument};
 
 /// A change to a plan subscription.

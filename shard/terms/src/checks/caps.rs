@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use reckoner_core::base::problem::DocumentPath;
+use reckoner_core::pricing::document::scope::ScopeDocument;
 use reckoner_core::pricing::entitlements::cap::{Cap, Entitlements};
 use reckoner_core::pricing::entitlements::document::CapScopeDocument;
 use reckoner_core::pricing::pool::SplitKey;
@@ -10,7 +11,7 @@ use reckoner_core::pricing::pool::SplitKey;
 use crate::clauses::steps::Steps;
 use crate::compile::Compiler;
 use crate::contract::{Clause, Mechanism};
-use crate::document::scope::{ScopeDocument, TierModel};
+use crate::document::scope::TierModel;
 
 impl Clause {
     /// Whether it lets more usage lower the total of a cap that applies at this `level` of the hierarchy.

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use reckoner_core::base::problem::DocumentPath;
 use reckoner_core::base::work::Work;
 use reckoner_core::pricing::catalogue::Catalogue;
+use reckoner_core::pricing::scope::{Granularity, Scope};
 
 use crate::clauses::percent::Threshold;
-use crate::clauses::scope::{Granularity, Scope};
 use crate::compile::Compiler;
 use crate::contract::{Clause, Mechanism};
 

@@ -13,9 +13,9 @@ use reckoner_core::parties::e_invoice_profile::ProfileRules;
 use reckoner_core::parties::party::{BillToDocument, IssuerDocument};
 use reckoner_core::pricing::catalogue::Catalogue;
 use reckoner_core::pricing::compile::e_invoice::{check_decimals, check_stages};
+use reckoner_core::pricing::scope::{Scope, Subject};
 use reckoner_core::usage::series::SeriesKey;
 
-use crate::clauses::scope::{Scope, Subject};
 use crate::clauses::tax::Tax;
 use crate::contract::{Clause, Contract, Mechanism};
 use crate::document::tax::{TaxRateDocument, TaxTreatment};

@@ -5,11 +5,11 @@ use reckoner_core::base::problem::{DocumentPath, PathPart, Problem, Problems};
 use reckoner_core::base::work::{CHECK_STEPS_MAX, Work};
 use reckoner_core::pricing::catalogue::Catalogue;
 use reckoner_core::pricing::order::{Stage, with_fixed_end};
+use reckoner_core::pricing::scope::Scope;
 
 use super::known_names::charged_service;
 use crate::clauses::fee::Custom;
 use crate::clauses::percent::Threshold;
-use crate::clauses::scope::Scope;
 use crate::contract::{Clause, Contract, Mechanism};
 use crate::document::ContractDocument;
 use crate::document::clause::Measure;

@@ -4,10 +4,10 @@
 use reckoner_core::base::money::Rate;
 use reckoner_core::base::problem::DocumentPath;
 use reckoner_core::base::wide::{Rounding, multiply_divide};
+use reckoner_core::pricing::scope::Scope;
 
 use super::conflicts::in_force_together;
 use crate::clauses::fee::Custom;
-use crate::clauses::scope::Scope;
 use crate::clauses::tax::TaxRate;
 use crate::compile::Compiler;
 use crate::contract::{Clause, Mechanism};

@@ -10,12 +10,12 @@ use reckoner_core::account::tree::Hierarchy;
 use reckoner_core::base::problem::DocumentPath;
 use reckoner_core::base::time::CycleId;
 use reckoner_core::base::work::Work;
+use reckoner_core::pricing::document::scope::ScopeDocument;
+use reckoner_core::pricing::scope::Scope;
 use reckoner_core::pricing::selector::{Pattern, PatternTexts};
 
 use super::known_names::{KnownNames, Names, charged_service};
-use crate::clauses::scope::Scope;
 use crate::compile::Compiler;
-use crate::document::scope::ScopeDocument;
 use crate::document::{ClauseDocument, ContractDocument};
 
 /// A name in a scope that nothing has.

@@ -7,9 +7,9 @@ use reckoner_core::base::id::{AccountId, ClauseId};
 use reckoner_core::base::money::{Money, Rate};
 use reckoner_core::base::time::{CycleId, YEAR};
 use reckoner_core::base::wide::{Rounding, multiply_divide};
+use reckoner_core::pricing::scope::Scope;
 
 use super::floor::Floor;
-use super::scope::Scope;
 use crate::balance::{BalanceKey, BalanceKind};
 use crate::document::commitment::OnEnd;
 use crate::document::scope::PercentBase;

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 
 use reckoner_core::base::work::Work;
 use reckoner_core::pricing::catalogue::{Catalogue, Meter, Sku};
+use reckoner_core::pricing::scope::Scope;
 
-use super::scope::Scope;
 use crate::contract::{Clause, Mechanism};
 use crate::document::clause::Measure;
 use crate::document::scope::Per;

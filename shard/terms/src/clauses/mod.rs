@@ -11,7 +11,6 @@ pub mod percent;
 pub mod prepayment;
 pub mod private_rate;
 pub mod pro_forma;
-pub mod scope;
 pub mod steps;
 pub mod succession;
 pub mod tax;

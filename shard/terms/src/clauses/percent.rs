@@ -3,8 +3,8 @@
 use reckoner_core::base::money::{Money, Quantity, Rate};
 use reckoner_core::pricing::document::price::TierBound;
 use reckoner_core::pricing::order::Stage;
+use reckoner_core::pricing::scope::Scope;
 
-use super::scope::Scope;
 use crate::document::clause::PercentKind;
 use crate::document::scope::{Per, PercentBase};
 

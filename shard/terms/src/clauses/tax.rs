@@ -4,8 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use reckoner_core::base::money::Rate;
-
-use super::scope::{Scope, Subject};
+use reckoner_core::pricing::scope::{Scope, Subject};
 
 /// Rates by scope.
 #[derive(Clone, Debug, PartialEq, Eq)]

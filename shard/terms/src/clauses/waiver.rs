@@ -6,8 +6,8 @@ use std::cmp::Ordering;
 use ethnum::I256;
 use reckoner_core::base::money::{Money, Quantity, Rate};
 use reckoner_core::base::wide::{Rounding, multiply_divide};
+use reckoner_core::pricing::scope::Scope;
 
-use super::scope::Scope;
 use crate::document::scope::Per;
 
 /// Units of a source entitle to units of a target.

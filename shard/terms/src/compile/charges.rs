@@ -12,12 +12,12 @@ use reckoner_core::pricing::compile::ladder::{number, rate, units};
 use reckoner_core::pricing::document::fee::Prorate;
 use reckoner_core::pricing::document::price::TierBound;
 use reckoner_core::pricing::order::Stage;
+use reckoner_core::pricing::scope::Scope;
 
 use super::{AMOUNT_MAX, Compiler};
 use crate::clauses::credit::{Credit, FixedDiscount};
 use crate::clauses::fee::{Custom, CustomLine, Fee, Limit, PercentFee};
 use crate::clauses::prepayment::{Prepayment, Purchase};
-use crate::clauses::scope::Scope;
 use crate::clauses::steps::Steps;
 use crate::clauses::tax::{Tax, TaxRate};
 use crate::clauses::usage_commitment::{TrueUp, UsageCommitment};

@@ -9,11 +9,11 @@ use reckoner_core::pricing::catalogue::{Meter, Sku};
 use reckoner_core::pricing::compile::ladder::{number, rate, units};
 use reckoner_core::pricing::document::Bucket;
 use reckoner_core::pricing::limits::{BOUND_MAX, TIERS_MAX};
+use reckoner_core::pricing::scope::Scope;
 
 use super::{AMOUNT_MAX, Compiler};
 use crate::clauses::percent::{Percent, Threshold, Trigger};
 use crate::clauses::private_rate::PrivateRate;
-use crate::clauses::scope::Scope;
 use crate::clauses::steps::{Step, Steps};
 use crate::clauses::tiered_rate::TieredRate;
 use crate::clauses::volume::Volume;

@@ -1,10 +1,11 @@
 //! The clauses of a contract as people write them, one type a mechanism. Amounts are in the catalogue's currency with
 //! at most 12 decimals, 0 to 10^15; percentages are 0 to 100 with at most 16 decimals (`"12"` is 12 percent).
 
+use reckoner_core::pricing::document::scope::ScopeDocument;
 use serde::{Deserialize, Serialize};
 
 use super::scope::{
-    BandDocument, LadderPeriod, Per, PercentBase, PrivateTierDocument, ScopeDocument, TierModel, TriggerDocument, lower,
+    BandDocument, LadderPeriod, Per, PercentBase, PrivateTierDocument, TierModel, TriggerDocument, lower,
 };
 pub use super::tax::{TaxRateDocument, TaxTreatment};
 use reckoner_core::base::id::{AccountId, Currency};

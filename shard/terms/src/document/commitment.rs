@@ -3,10 +3,11 @@
 
 use reckoner_core::base::id::AccountId;
 use reckoner_core::base::time::CycleId;
+use reckoner_core::pricing::document::scope::ScopeDocument;
 use serde::{Deserialize, Serialize};
 
 use super::clause::{clause, is_default, one, zero};
-use super::scope::{LadderPeriod, PercentBase, ScopeDocument};
+use super::scope::{LadderPeriod, PercentBase};
 
 clause!(
     /// An annual spend commitment, with an optional discount across services. A contract year is twelve billing cycles,

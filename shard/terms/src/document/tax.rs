@@ -1,8 +1,7 @@
 //! The tax rates of a contract as people write them.
 
+use reckoner_core::pricing::document::scope::ScopeDocument;
 use serde::{Deserialize, Serialize};
-
-use super::scope::ScopeDocument;
 
 /// One tax rate and the charges that it applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,6 +1,7 @@
 //! The four kinds of clause that calls grant. Their other fields have the same defaults as in a file.
 
 use reckoner_core::base::time::CycleOrDay;
+use reckoner_core::pricing::document::scope::ScopeDocument;
 use reckoner_core::pricing::selector::PatternTexts;
 
 use crate::changes::grants::AutoTopUpDocument;
@@ -8,7 +9,7 @@ use crate::document::ClauseDocument;
 use crate::document::clause::{
     CreditDocument, CreditStage, FixedDiscountDocument, PercentDocument, PercentKind, PrepaymentDocument,
 };
-use crate::document::scope::{Per, PercentBase, ScopeDocument};
+use crate::document::scope::{Per, PercentBase};
 
 /// A credit, a coupon or a prepayment with the terms that a call can set.
 #[derive(Clone)]

@@ -11,18 +11,18 @@ use reckoner_core::parties::location::{AddressGap, Location, TaxAddress, normali
 use reckoner_core::parties::party::BillToDocument;
 use reckoner_core::parties::residence::Residence;
 use reckoner_core::parties::vat_id::is_registration;
+use reckoner_core::pricing::document::scope::ScopeDocument;
 use reckoner_core::pricing::postal::area::read_range;
 use reckoner_core::pricing::postal::document::PostalLookup;
 use reckoner_core::pricing::postal::index::PostalTax;
+use reckoner_core::pricing::scope::Scope;
 use reckoner_core::pricing::selector::PatternTexts;
 use reckoner_core::pricing::shared_terms::{SharedTerms, postal_rates_at, tax_rates_at};
 
 use super::address_gaps::AddressGaps;
 use super::document::TaxRatesDocument;
-use crate::clauses::scope::Scope;
 use crate::clauses::tax::{Tax, TaxRate};
 use crate::contract::{Contract, Mechanism};
-use crate::document::scope::ScopeDocument;
 use crate::document::tax::TaxRateDocument;
 use crate::document::{ANY_CUSTOMER, ClauseDocument, ContractDocument};
 

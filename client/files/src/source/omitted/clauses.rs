@@ -6,7 +6,8 @@ use std::mem::discriminant;
 
 use reckoner_core::base::time::{CycleId, CycleOrDay, YEAR};
 use reckoner_core::pricing::document::fee::Prorate;
-use reckoner_terms::document::scope::{LadderPeriod, ScopeDocument};
+use reckoner_core::pricing::document::scope::ScopeDocument;
+use reckoner_terms::document::scope::LadderPeriod;
 use reckoner_terms::document::{ClauseDocument, ContractDocument};
 
 use crate::source::stated_keys::Keys;

@@ -6,11 +6,11 @@ use reckoner_core::base::id::SkuId;
 use reckoner_core::base::money::{Money, Quantity, Rate};
 use reckoner_core::base::time::Period;
 use reckoner_core::pricing::order::Stage;
+use reckoner_core::pricing::scope::Subject;
 use reckoner_core::usage::series::SeriesKey;
 use reckoner_rating::adjustments::return_stage::GOES_BACK;
 use reckoner_rating::body::bill::{BillBody, Line, LineKind, Source};
 use reckoner_sdk::error::Error;
-use reckoner_terms::clauses::scope::Subject;
 use reckoner_terms::contract::{Clause, Contract, Mechanism};
 
 use crate::invoice::issued::Invoice;

@@ -1,18 +1,18 @@
 //! Which lines a clause speaks of: a predicate over what was used, where and by whom.
 
+mod reach;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use reckoner_core::base::id::check_name;
-use reckoner_core::base::problem::{DocumentPath, Problems};
-use reckoner_core::base::time::Timestamp;
-use reckoner_core::base::work::Work;
-use reckoner_core::pricing::catalogue::{Catalogue, Meter, Sku};
-use reckoner_core::pricing::limits::PATTERNS_MAX;
-use reckoner_core::pricing::selector::{Pattern, PatternTexts, can_match_together};
-use reckoner_core::usage::series::Dimensions;
-
-use crate::document::scope::ScopeDocument;
+use crate::base::id::check_name;
+use crate::base::problem::{DocumentPath, Problems};
+use crate::base::time::Timestamp;
+use crate::base::work::Work;
+use crate::pricing::document::scope::ScopeDocument;
+use crate::pricing::limits::PATTERNS_MAX;
+use crate::pricing::selector::{Pattern, PatternTexts, can_match_together};
+use crate::usage::series::Dimensions;
 
 /// A compiled scope. A list without patterns matches everything; in each, names come before patterns with a star.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,9 +28,8 @@ pub struct Scope {
     payer: Vec<Pattern>,
 }
 
-/// What it costs to compare two scopes, and a scope with a SKU, beside their patterns.
+/// The steps of comparing two scopes, beside their patterns.
 const OVERLAP_STEPS: usize = 10;
-const MATCH_STEPS: usize = 4;
 
 /// How narrow a scope is; see [`Scope::granularity`].
 pub type Granularity = (bool, usize, bool, usize);
@@ -142,7 +141,7 @@ impl Scope {
     }
 
     /// Whether the scope can match charges of a payer.
-    pub(crate) fn matches_payer(&self, payer: &str) -> bool {
+    pub fn matches_payer(&self, payer: &str) -> bool {
         one_of(&self.payer, payer)
     }
 
@@ -172,7 +171,7 @@ impl Scope {
     }
 
     /// Whether it matches either all charges of a SKU or none.
-    pub(crate) fn selects_whole_skus(&self) -> bool {
+    pub fn selects_whole_skus(&self) -> bool {
         self.operation.is_empty() && self.region.is_empty() && self.attributes.is_empty() && !self.names_members()
     }
 
@@ -188,13 +187,6 @@ impl Scope {
     /// Patterns under `service`; none stands for every service.
     pub fn services(&self) -> Option<usize> {
         Some(self.service.len()).filter(|count| *count > 0)
-    }
-
-    /// Whether the same usage, of the same account, can be in both, as far as a catalogue tells. False also where
-    /// `work` is over, as all that follows.
-    pub fn can_meet(&self, other: &Scope, catalogue: &Catalogue, work: &Work) -> bool {
-        self.can_overlap(other, work)
-            && self.reach(catalogue, work).any(|(meter, sku)| other.can_match(meter, sku, work))
     }
 
     /// Whether one line can be in both, whatever is sold.
@@ -220,25 +212,6 @@ impl Scope {
             && self.attributes.iter().all(attributes)
     }
 
-    /// Whether usage of `meter` that `sku` prices can be in this scope, whoever used it.
-    pub fn can_match(&self, meter: &Meter, sku: &Sku, work: &Work) -> bool {
-        let one_of = |patterns: &[Pattern], others: [&Pattern; 2]| {
-            patterns.is_empty() || any(patterns, work, |pattern| can_match_together(&[others[0], others[1], pattern]))
-        };
-        let fixed = |patterns: &[Pattern], value: &str| {
-            patterns.is_empty() || any(patterns, work, |pattern| pattern.matches(value))
-        };
-        fixed(&self.sku, sku.id.as_str())
-            && fixed(&self.service, &meter.service)
-            && fixed(&self.usage_type, &meter.usage_type)
-            && one_of(&self.operation, [&meter.operation, &sku.matches.operation])
-            && one_of(&self.region, [&meter.region, &sku.matches.region])
-            && self.attributes.iter().all(|(name, patterns)| {
-                let own = sku.matches.attributes.get(name).unwrap_or(&Pattern::Any);
-                meter.attributes.contains(name) && one_of(patterns, [own, &Pattern::Any])
-            })
-    }
-
     /// Whether what a clause charges under a service can be in this scope, whoever bears it.
     pub fn can_match_charge(&self, service: &str, clause: &str, work: &Work) -> bool {
         let one_of = |patterns: &[Pattern], value: &str| {
@@ -250,15 +223,6 @@ impl Scope {
             && one_of(&self.operation, "")
             && one_of(&self.region, "")
             && self.attributes.is_empty()
-    }
-
-    /// The priced series kinds of a catalogue that can be in this scope.
-    pub fn reach<'c>(&self, catalogue: &'c Catalogue, work: &Work) -> impl Iterator<Item = (&'c Meter, &'c Sku)> {
-        let pairs = catalogue.meters_and_fees().iter().enumerate().flat_map(move |(index, meter)| {
-            let index = reckoner_core::pricing::catalogue::MeterIndex(index as u32);
-            catalogue.skus_of(index).iter().map(move |sku| (meter, catalogue.sku(*sku)))
-        });
-        pairs.take_while(|_| work.steps(MATCH_STEPS)).filter(|(meter, sku)| self.can_match(meter, sku, work))
     }
 }
 

@@ -196,3 +196,8 @@ fn usage_has_days_and_corrections_know_their_records() {
 fn every_cent_of_a_wallet_is_accounted_for() {
     run("test_wallets");
 }
+
+#[test]
+fn reservations_are_billed_reported_and_amortised() {
+    run("test_reservations");
+}

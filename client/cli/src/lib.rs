@@ -181,6 +181,9 @@ pub enum Command {
     /// Show the progress of annual spend commitments, and forecast their shortfalls
     #[command(subcommand, alias = "commitment")]
     Commitments(invoicing::commitments::CommitmentsCommand),
+    /// Show the utilisation, coverage, amortised cost and saving of reserved capacity and savings plans
+    #[command(alias = "reservation")]
+    Reservations(invoicing::reservations::ReservationsArguments),
     /// List and look up invoice numbers, and resume numbering after a restore
     #[command(subcommand)]
     Numbers(invoicing::numbers::NumbersCommand),
@@ -310,6 +313,7 @@ async fn dispatch(command: Command, globals: &Globals) -> Exit {
         Command::Cycles(command) => invoicing::close::run(command, globals, &out).await,
         Command::Bills(command) => invoicing::bills::run(command, globals, &out).await,
         Command::Commitments(command) => invoicing::commitments::run(command, globals, &out).await,
+        Command::Reservations(arguments) => invoicing::reservations::run(arguments, globals, &out).await,
         Command::Export(arguments) => invoicing::export::run(&arguments, globals, &out).await,
         Command::Customers(command) => customers::group::run(command, globals, &out).await,
         Command::Accounts(command) => customers::accounts::run(command, globals, &out).await,

@@ -140,7 +140,7 @@ impl Shift {
     /// Returns false if the subscription has no day left.
     fn subscription(&self, subscription: &mut SubscriptionDocument) -> bool {
         subscription.from = self.time(subscription.from);
-        self.times([&mut subscription.to, &mut subscription.trial_until]);
+        self.times([&mut subscription.to, &mut subscription.trial_until, &mut subscription.version]);
         for change in &mut subscription.changes {
             change.from = self.time(change.from);
             self.times([&mut change.trial_until]);

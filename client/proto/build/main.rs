@@ -5,7 +5,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 34] = [
+const FILES: [&str; 35] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -40,6 +40,7 @@ const FILES: [&str; 34] = [
     "archive.proto",
     "accounting.proto",
     "commitments.proto",
+    "reservations.proto",
 ];
 
 /// The requests whose calls clients of release 0.3.0 also make under a path with the suffix `V2`.

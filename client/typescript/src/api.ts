@@ -449,9 +449,9 @@ export interface SubscriptionPhase {
   seats: Decimal;
   /** The status during this phase: `trial`, `active` or `paused`. It applies today only if `timing` is `current`. */
   status: string;
-  /** The first day of the phase. */
+  /** The first day of the phase, or the time at which a reservation starts within a day. */
   from: string;
-  /** The day on which the phase ends, exclusive. Empty if the phase has no end. */
+  /** The day or time at which the phase ends, exclusive. Empty if the phase has no end. */
   to: string;
   /** Whether the phase is `past`, `current` or `future` today, in the customer's time zone. */
   timing: string;
@@ -500,7 +500,7 @@ export interface SubscriptionSummary {
 export interface SubscriptionReply {
   /** The outcome: `changed`, `same` (nothing needed to change), `planned` (dry run) or `waiting` (awaiting payment). */
   verdict: string;
-  /** The day on which the change takes effect. Empty if nothing changes. */
+  /** The day on which the change takes effect, or the time if it is within a day. Empty if nothing changes. */
   effective: string;
   /**
    * Decimal amount that the request adds to the one-time and advance fees due up to its date, including
@@ -548,9 +548,9 @@ export interface ListBillsReply {
 
 /** The definition of a price or contract clause. */
 export interface ExplainEntry {
-  /** The type of entry: `price` or `clause`. */
+  /** The type of entry: `price` or `clause`. A covered line has a `subscription` and its plan's `reservation`. */
   kind: string;
-  /** The ID of the price or clause. It matches the `made_by` field of a bill line. */
+  /** The ID of the price, clause or subscription. It matches the `made_by` field of a bill line. */
   id: string;
   /** The catalogue or contract version that defines the entry. */
   version?: Version;
@@ -3363,6 +3363,64 @@ export interface ListAllCommitmentsReply {
   failures: Array<CommitmentFailure>;
 }
 
+/** One reservation in one billing cycle. On-demand costs are after private rates, and before other discounts. */
+export interface ReservationSummary {
+  /** The ID of the subscription. */
+  id: string;
+  /** The name of the plan. */
+  plan: string;
+  /** The account that owns the reservation. */
+  account: string;
+  /** `usage` for reserved capacity, or `spend` for a savings plan. */
+  category: string;
+  /** The decimal number of seats. */
+  seats: string;
+  /** The start of the term, as an RFC 3339 time. */
+  from: string;
+  /** The end of the term. Empty if it has none. */
+  to: string;
+  /** The decimal budget of the cycle's hours: normalised units for `usage`, or money for `spend`. */
+  budget: string;
+  /** The part of the budget that usage has taken. */
+  used: string;
+  /** `used` as a percentage of `budget`. Empty without a budget. */
+  utilisation: string;
+  /** The on-demand cost of the usage that the reservation has covered. */
+  covered: string;
+  /**
+   * `covered` as a percentage of the on-demand cost of the payer's matching usage within the term. Empty without
+   * any.
+   */
+  coverage: string;
+  /** The recurring fees and the cycle's share of the upfront fee, after discounts and without tax. */
+  amortised_cost: string;
+  /** `covered` minus `amortised_cost`. It is negative if paying on demand would have been cheaper. */
+  saving: string;
+}
+
+/** A customer's reservations in one billing cycle. The totals count usage once, however many reservations match it. */
+export interface ListReservationsReply {
+  /** The billing cycle that was read. */
+  cycle: string;
+  /** The currency of the amounts, which is that of the catalogue. */
+  currency: string;
+  /** The reservations, sorted by ID. */
+  reservations: Array<ReservationSummary>;
+  /** The on-demand cost of all covered usage. */
+  covered: string;
+  /**
+   * `covered` as a percentage of the on-demand cost of all usage that the reservations could cover. Empty without
+   * any.
+   */
+  coverage: string;
+  /** The amortised cost of all reservations. */
+  amortised_cost: string;
+  /** `covered` minus `amortised_cost`. */
+  saving: string;
+  /** The token for the next page, if the request had `page_size`. Empty on the last page. */
+  next_page_token?: string;
+}
+
 /** The decision on an authorization. */
 export interface AuthorizeReply {
   /** Whether the usage is allowed. */
@@ -3666,6 +3724,7 @@ export class Api {
     /**
      * The date of the action in the customer's calendar, such as `2026-09-11`. Defaults to today. A cancellation or
      * a downgrade that is dated on a renewal day replaces that renewal. Without a date, it waits for the next one.
+     * A reservation also takes an hour, such as `2026-09-11T18:00:00Z`, and defaults to the current hour.
      */
     from?: string;
     /** The name of the plan. Applies to `start` and `change`. */
@@ -5850,5 +5909,26 @@ export class Api {
   /** Iterates over the `commitments` of all pages of `commitmentsListAll`. */
   iterCommitmentsListAll(options: Omit<NonNullable<Parameters<Api["commitmentsListAll"]>[0]>, "page_token"> = {}): AsyncGenerator<ListAllCommitmentsReply["commitments"][number]> {
     return paginate((page_token) => this.commitmentsListAll({ ...options, page_token }), (page) => page.commitments);
+  }
+
+  /**
+   * Lists the utilisation, coverage, amortised cost and saving of a customer's reservations in one billing cycle.
+   * The running cycle counts up to the end of the current hour, and late usage counts before it is billed. Roles:
+   * reader, billing, auditor, customer.
+   */
+  async reservationsList(customer: string | number, options: {
+    /** The billing cycle, such as `2026-09`. Defaults to the current cycle. */
+    cycle?: string;
+    /** The maximum number of items to return, up to 10,000. */
+    page_size?: number;
+    /** The `next_page_token` from the previous response. */
+    page_token?: string;
+  } = {}): Promise<ListReservationsReply> {
+    return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/reservations`, query: options });
+  }
+
+  /** Iterates over the `reservations` of all pages of `reservationsList`. */
+  iterReservationsList(customer: string | number, options: Omit<NonNullable<Parameters<Api["reservationsList"]>[1]>, "page_token"> = {}): AsyncGenerator<ListReservationsReply["reservations"][number]> {
+    return paginate((page_token) => this.reservationsList(customer, { ...options, page_token }), (page) => page.reservations);
   }
 }

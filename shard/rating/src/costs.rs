@@ -7,14 +7,15 @@ use reckoner_core::base::id::{MeterId, SkuId};
 use reckoner_core::base::money::Money;
 use reckoner_core::base::time::{DAY, HOUR, Period, Timestamp};
 use reckoner_core::pricing::document::pool::PoolPeriod;
-use reckoner_core::pricing::rate::Ladder;
 use reckoner_core::usage::series::SeriesKey;
 
 use crate::body::bill::{BillBody, Item, Line, LineKind, PricePart, Source};
 use crate::fold::ExpandedTerms;
 use crate::fold_memory::FoldMemory;
 use crate::input::{Counter, FoldError, FoldInput};
+use crate::reservations::report::covered_by_day;
 use crate::usage::attribute::{netted, prorata};
+use crate::usage::buckets::hours_at_rate;
 use crate::usage::days::{EVERY_DAY, divide_by_days, without_corrections};
 use crate::usage::measure::Measure;
 use crate::usage::rating_input::{gather, sized_series, with_sizes};
@@ -37,7 +38,7 @@ pub struct Cost {
     pub quantity: i128,
     /// The share of the usage lines.
     pub subtotal: Money,
-    /// The share of the discounts and surcharges on those lines.
+    /// The share of the covered lines, discounts and surcharges on those lines.
     pub discount: Money,
 }
 
@@ -48,7 +49,7 @@ pub type DailyCosts = BTreeMap<CostKey, Cost>;
 pub fn daily_costs(input: &FoldInput<'_>, final_bills: Option<&[BillBody]>) -> Result<DailyCosts, FoldError> {
     // A further bill merges the periods before and after a plan change, so the days come from the undivided bills.
     let terms = ExpandedTerms::of(input);
-    let (bills, _) = terms.fold(input, &mut FoldMemory::default())?;
+    let (bills, details) = terms.fold(input, &mut FoldMemory::default())?;
 
     // Bills do not record which counters an item has. The first step of rating knows.
     let corrected = without_corrections(input);
@@ -60,7 +61,8 @@ pub fn daily_costs(input: &FoldInput<'_>, final_bills: Option<&[BillBody]>) -> R
     let gathered = gather(input, (contract, &terms.plans, EVERY_DAY), &mut counters, Vec::new())?;
     let priced = gathered.with_idle(&[], input).used;
 
-    let mut allocation = Allocation { input, counters: &counters, costs: DailyCosts::new() };
+    let covered = covered_by_day(&details.reserved);
+    let mut allocation = Allocation { input, counters: &counters, covered, costs: DailyCosts::new() };
     allocation.add_quantities(&recorded, &priced);
     allocation.add_bills(&bills, &priced);
     if let Some(issued) = final_bills {
@@ -74,6 +76,7 @@ struct Allocation<'a> {
     input: &'a FoldInput<'a>,
     /// In the order that the priced series refer to.
     counters: &'a [Counter<'a>],
+    covered: BTreeMap<(&'a SeriesKey, &'a SkuId), [i128; 31]>,
     costs: DailyCosts,
 }
 
@@ -142,15 +145,35 @@ impl<'a> Allocation<'a> {
                 None => subtotals[counters.len()] += line.amount.0,
             }
         }
-        let discount = lines.iter().filter(|line| is_discount(line)).map(|line| line.amount.0).sum();
-        let mut weights = Vec::from_iter(subtotals.iter().map(|subtotal| subtotal.abs()));
-        if weights.iter().all(|weight| *weight == 0) {
-            weights = usage.iter().copied().chain([i128::from(usage.iter().all(|value| *value == 0))]).collect();
+        let days = counters.iter().map(|counter| self.day_of(counter)).chain([None]);
+        let is_unused = i128::from(usage.iter().all(|value| *value == 0));
+        let mut by_day = BTreeMap::<Option<Timestamp>, (i128, i128)>::new();
+        for ((day, subtotal), usage) in days.zip(subtotals).zip(usage.into_iter().chain([is_unused])) {
+            let sums = by_day.entry(day).or_default();
+            *sums = (sums.0 + subtotal, sums.1 + usage);
         }
 
-        let days = Vec::from_iter(counters.iter().map(|counter| self.day_of(counter)).chain([None]));
-        for ((day, subtotal), discount) in days.into_iter().zip(subtotals).zip(prorata(discount, &weights)) {
-            self.add(item, day, subtotal, discount);
+        // A covered line belongs to the days of its hours. Every other discount follows what the earlier ones left.
+        let start = self.input.period().from;
+        let covered = self.covered.get(&(&item.series, &item.sku));
+        let covered_on = |day: &Option<Timestamp>| Some(covered?[((*day)?.0 - start.0) as usize / DAY as usize]);
+        let mut left = Vec::from_iter(by_day.values().map(|(subtotal, _)| *subtotal));
+        let discounts = Vec::from_iter(lines.iter().filter(|line| is_discount(line)));
+        for run in
+            discounts.chunk_by(|one, next| (one.kind() == LineKind::Covered) == (next.kind() == LineKind::Covered))
+        {
+            let mut weights = match run[0].kind() {
+                LineKind::Covered => Vec::from_iter(by_day.keys().map(|day| covered_on(day).unwrap_or_default())),
+                _ => Vec::from_iter(left.iter().map(|amount| amount.abs())),
+            };
+            if weights.iter().all(|weight| *weight == 0) {
+                weights = by_day.values().map(|(_, usage)| *usage).collect();
+            }
+            let shares = prorata(run.iter().map(|line| line.amount.0).sum(), &weights);
+            left.iter_mut().zip(shares).for_each(|(amount, share)| *amount += share);
+        }
+        for ((day, (subtotal, _)), left) in by_day.into_iter().zip(left) {
+            self.add(item, day, subtotal, left - subtotal);
         }
     }
 
@@ -179,8 +202,8 @@ impl<'a> Allocation<'a> {
     /// The weight of each counter in a usage line. `None` if the line belongs to no day.
     fn weights(&self, line: &Line, part: &PricedSeries<'_>, counters: &[Counter<'_>]) -> Option<Vec<i128>> {
         let usage = &Vec::from_iter(counters.iter().map(|counter| counter.value));
-        let tier = match &line.source {
-            Source::Price { tier, .. } => tier.index as usize - 1,
+        match &line.source {
+            Source::Price { .. } => (),
             Source::PricePart { part: PricePart::PerRecord, .. } => {
                 return Some(counters.iter().map(|counter| counter.records.into()).collect());
             }
@@ -190,17 +213,14 @@ impl<'a> Allocation<'a> {
                 return None;
             }
             _ => return Some(usage.to_vec()),
-        };
+        }
 
         // If the price changes within the cycle, a line belongs to the days on which its rate applied.
         let (catalogue, period) = (self.input.catalogue, self.input.period());
-        let ladders = catalogue.price(catalogue.sku(part.sku).price).ladders(&period);
-        let rate = line.rate.map(|rate| rate.0.abs());
-        let has_rate = |ladder: &Ladder| ladder.tiers.get(tier).map(|tier| tier.rate.0.abs()) == rate;
+        let has_rate = hours_at_rate(catalogue, part, line, &period);
         let weight = |(counter, quantity): (&Counter<'_>, &i128)| {
             let hour = (catalogue.meter(counter.meter).bucket.start(&period, counter.bucket).0 - period.from.0) / HOUR;
-            let current = ladders.iter().rfind(|(first_hour, _)| i64::from(*first_hour) <= hour);
-            if current.is_some_and(|(_, ladder)| has_rate(ladder)) { *quantity } else { 0 }
+            if has_rate(hour as u32) { *quantity } else { 0 }
         };
         let weights = Vec::from_iter(counters.iter().zip(usage).map(weight));
         Some(if weights.iter().any(|weight| *weight != 0) { weights } else { usage.to_vec() })
@@ -236,7 +256,7 @@ impl<'a> Allocation<'a> {
 }
 
 fn is_discount(line: &Line) -> bool {
-    matches!(line.kind(), LineKind::Discount | LineKind::Surcharge)
+    matches!(line.kind(), LineKind::Covered | LineKind::Discount | LineKind::Surcharge)
 }
 
 fn lines_by_item(bill: &BillBody) -> Vec<Vec<&Line>> {

@@ -28,6 +28,8 @@ use crate::clauses::derived::{DerivedLine, derived};
 use crate::clauses::subjects::subject_of;
 use crate::floors::true_up::TrueUp;
 use crate::input::{Counter, FoldError, FoldInput, LINES_MAX};
+use crate::reservations::reservation::Reservation;
+use crate::reservations::sweep::ReservedUsage;
 use crate::usage::attribute::{prorata, prorata_steps};
 use crate::usage::usage_stage::{ChargeReason, PricedSeries};
 
@@ -54,6 +56,8 @@ pub struct Draft<'a> {
     overage: BTreeMap<u32, Money>,
     /// Of usage lines, by their ids: the units that waivers took.
     pub waived: BTreeMap<u32, i128>,
+    /// Set from the stage of reservations on, if the payer has any.
+    pub(crate) reserved: Option<Box<ReservedUsage>>,
     /// What it adds to balances.
     pub balances: BTreeMap<BalanceKey, BalanceChange>,
     /// What comes back of earlier cycles' charges, whose taxes come back with it.
@@ -126,6 +130,7 @@ impl<'a> Draft<'a> {
             repriced: BTreeMap::new(),
             overage: BTreeMap::new(),
             waived: BTreeMap::new(),
+            reserved: None,
             balances: BTreeMap::new(),
             returned: Vec::new(),
             percentages: Vec::new(),
@@ -311,6 +316,11 @@ impl<'a> Draft<'a> {
         usage.amount.checked_add(self.repriced.get(&usage.id).copied().unwrap_or_default())
     }
 
+    /// The units and the cost that reservations have covered of a usage line.
+    pub(crate) fn covered(&self, line: u32) -> (Quantity, Money) {
+        self.reserved.as_ref().map(|reserved| reserved.covered(line)).unwrap_or_default()
+    }
+
     /// The usage lines of an item that a price charged, with their quantities. What it pays out is none of them.
     pub fn paid_slices(&self, item: usize) -> impl Iterator<Item = (&Line, Quantity)> {
         self.charged(item).filter_map(|line| match (&line.source, line.quantity) {
@@ -340,6 +350,7 @@ pub struct Terms<'a> {
     /// By exclusive group: how narrow the narrowest clause is that holds for each series.
     pub narrowest: BTreeMap<&'a Arc<str>, Vec<Granularity>>,
     pub successions: Successions<'a>,
+    pub(crate) reservations: &'a [Reservation],
     pub counters: &'a [Counter<'a>],
     /// Priced quantity of each series.
     pub quantities: &'a [i128],

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use reckoner_core::base::money::Quantity;
 use reckoner_core::base::work_counts::RATINGS;
-use reckoner_core::pricing::order::{Stage, StageSet};
+use reckoner_core::pricing::order::{Order, Stage, StageSet};
 use reckoner_terms::clauses::succession::Successions;
 use reckoner_terms::contract::{Clause, Contract};
 
@@ -28,6 +28,8 @@ use crate::input::{FoldError, FoldInput};
 use crate::plans::fees::{self, Fees};
 use crate::plans::grants::Grant;
 use crate::plans::plan_terms::{PlanTerms, expand};
+use crate::reservations::report::ReservationReport;
+use crate::reservations::sweep::ReservedUsage;
 use crate::usage::days::{change_days, divide_by_days, without_corrections};
 use crate::usage::rating_input::{RatingInput, gather, sized_series, with_sizes};
 use crate::usage::usage_stage::{ChargeContext, PricedSeries, UsageCharges, charge_in};
@@ -45,8 +47,21 @@ pub type GrantsLeft = Vec<(Grant, Quantity)>;
 /// The same, and what is left of allowances.
 pub fn fold_with_grants(input: &FoldInput<'_>) -> Result<(Vec<BillBody>, GrantsLeft), FoldError> {
     let terms = ExpandedTerms::of(input);
-    let (bodies, left) = terms.fold(input, &mut FoldMemory::default())?;
-    Ok((bodies, terms.plans.grants.into_iter().zip(left).collect()))
+    let (bodies, details) = terms.fold(input, &mut FoldMemory::default())?;
+    Ok((bodies, terms.plans.grants.into_iter().zip(details.grants_left).collect()))
+}
+
+/// The reservations of a cycle, up to the time of an interim input.
+pub fn reservation_report(input: &FoldInput<'_>) -> Result<ReservationReport, FoldError> {
+    let (_, details) = ExpandedTerms::of(input).fold(input, &mut FoldMemory::default())?;
+    Ok(ReservationReport::new(input, &details.reserved))
+}
+
+/// The results of a fold that its bills do not show.
+pub struct FoldDetails {
+    /// The units that are left of each grant.
+    pub grants_left: Vec<Quantity>,
+    pub(crate) reserved: Vec<ReservedUsage>,
 }
 
 /// A contract with its plans expanded, for several folds of one cycle.
@@ -66,12 +81,11 @@ impl<'a> ExpandedTerms<'a> {
         ExpandedTerms { in_force, expanded, plans: plans.unwrap_or_default() }
     }
 
-    /// The bills, and the units that are left of each grant.
     pub fn fold(
         &self,
         input: &FoldInput<'_>,
         memory: &mut FoldMemory,
-    ) -> Result<(Vec<BillBody>, Vec<Quantity>), FoldError> {
+    ) -> Result<(Vec<BillBody>, FoldDetails), FoldError> {
         fold_under(input, (self.expanded.as_ref().or(self.in_force), &self.plans), memory)
     }
 }
@@ -81,14 +95,16 @@ pub(crate) fn fold_under<'a>(
     input: &FoldInput<'a>,
     (contract, plans): (Option<&'a Contract>, &'a PlanTerms),
     memory: &mut FoldMemory,
-) -> Result<(Vec<BillBody>, Vec<Quantity>), FoldError> {
+) -> Result<(Vec<BillBody>, FoldDetails), FoldError> {
     let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
     RATINGS.add();
     let (recorded, changes) = (without_corrections(input), change_days(input, contract, plans));
     let sized = sized_series(catalogue, &recorded);
     let mut counters = with_sizes((catalogue, &recorded), &sized, memory.counters.take(recorded.len()));
     divide_by_days(input, (plans, changes), &mut counters);
-    let gathered = gather(input, (contract, plans, changes), &mut counters, memory.used.take(recorded.len()))?;
+    // The counters of a series mostly come together, in order of time.
+    let series = recorded.chunk_by(|one, next| one.bucket < next.bucket).count();
+    let gathered = gather(input, (contract, plans, changes), &mut counters, memory.used.take(series))?;
     let subscriber = contract.filter(|contract| !contract.subscriptions.is_empty());
     let mut idle_series = gathered.homes(input);
     if let Some(contract) = subscriber {
@@ -122,7 +138,7 @@ pub(crate) fn fold_under<'a>(
     if has_commission {
         return_commission(input, contract, &used, &mut charged).ok_or_else(commission_overflow)?;
     }
-    let stages = &input.stages(contract)[..];
+    let stages = &stages_with(input, contract, plans)[..];
     let mut unpriced = unpriced;
     for (index, reason) in &charged.dropped {
         let used = &used[*index];
@@ -135,6 +151,7 @@ pub(crate) fn fold_under<'a>(
     take_back(input, tallies, &mut drafts).ok_or_else(credit_overflow)?;
     let paid_overflow = || FoldError::Overflow { what: "the amount paid for creditable charges".to_owned() };
     let notes = |terms| PaymentNotes { input, used: &used, year: context.year, terms };
+    let mut reserved = Vec::new();
     if let Some(contract) = contract {
         let terms = Terms {
             hierarchy,
@@ -148,6 +165,7 @@ pub(crate) fn fold_under<'a>(
                 true => Successions::of(contract, &hierarchy.calendar),
                 false => Successions::default(),
             },
+            reservations: &plans.reservations,
             counters: &counters,
             quantities: &charged.quantities,
             balances: &input.balances,
@@ -157,8 +175,9 @@ pub(crate) fn fold_under<'a>(
             interim: input.interim,
             own_shortfalls: input.own_shortfalls,
         };
-        let active = StageSet::from_iter(contract.clauses.iter().flat_map(Clause::stages).copied());
-        let repricing = [Stage::PrivateRates, Stage::UsageCommitment, Stage::UsageWaiver];
+        let of_clauses = contract.clauses.iter().flat_map(Clause::stages).copied();
+        let active = StageSet::from_iter(of_clauses.chain(plans.reservations.first().map(|_| Stage::Reservations)));
+        let repricing = [Stage::PrivateRates, Stage::Reservations, Stage::UsageCommitment, Stage::UsageWaiver];
         if input.rules.reprices_after_maximums && repricing.iter().any(|stage| active.contains(*stage)) {
             drafts.iter_mut().for_each(Draft::spread_maximums);
         }
@@ -168,6 +187,11 @@ pub(crate) fn fold_under<'a>(
             false => v3::floors::apply_stages(&terms, active, &mut drafts, &mut memory.charge_names)?,
         }
         terms.refill_funders(None, &mut drafts)?;
+        for draft in drafts.iter_mut().filter(|draft| draft.reserved.is_some()) {
+            let overflow = || FoldError::Overflow { what: "the cost of a reservation".to_owned() };
+            terms.amortise(draft).ok_or_else(overflow)?;
+            reserved.extend(draft.reserved.take().map(|usage| *usage));
+        }
         notes(Some(&terms)).add(&mut drafts).ok_or_else(paid_overflow)?;
     } else {
         notes(None).add(&mut drafts).ok_or_else(paid_overflow)?;
@@ -200,7 +224,18 @@ pub(crate) fn fold_under<'a>(
     memory.rating.quantities.put(quantities);
     memory.used.put(used);
     memory.counters.put(counters);
-    Ok((bodies, grants_left))
+    Ok((bodies, FoldDetails { grants_left, reserved }))
+}
+
+/// The order of the stages. Reservations follow private rates, and come before every discount if there are none.
+fn stages_with(input: &FoldInput<'_>, contract: Option<&Contract>, plans: &PlanTerms) -> Order {
+    let mut stages = input.stages(contract);
+    if let Some(contract) = contract.filter(|_| !plans.reservations.is_empty()) {
+        let has_rates = !contract.clauses_of(Stage::PrivateRates, input.cycle).is_empty();
+        let rates = stages.iter().position(|stage| *stage == Stage::PrivateRates).filter(|at| has_rates || *at == 1);
+        stages.insert(rates.unwrap_or(0) + 1, Stage::Reservations);
+    }
+    stages
 }
 
 /// Lines that say to whom a return goes, by their series, and the tallies that come back.

@@ -26,6 +26,7 @@ pub mod draft;
 pub mod fold;
 pub mod input;
 pub mod pro_forma;
+pub mod reservations;
 pub mod sales;
 pub mod standing;
 pub mod usage;

@@ -279,6 +279,7 @@ impl<'a> Compiler<'a> {
             entitlements: self.entitlements(&clauses),
             clauses,
             subscriptions: self.subscriptions().into_iter().collect::<Option<_>>()?,
+            sharing: document.sharing.clone().unwrap_or_default(),
             agreements,
             pro_forma: self.pro_forma(hash)?,
             hash,

@@ -31,6 +31,7 @@ use crate::clauses::waiver::Waiver;
 use crate::clauses::year::Yearly;
 use crate::document::CreditKey;
 use crate::document::scope::Per;
+use crate::subscriptions::sharing::SharingRules;
 use crate::subscriptions::subscription::{PlanSubscription, SubscribedItem, Subscription};
 
 /// One version of a hierarchy's terms.
@@ -52,6 +53,7 @@ pub struct Contract {
     pub clauses: Vec<Clause>,
     /// In file order.
     pub subscriptions: Vec<Subscription>,
+    pub sharing: SharingRules,
     pub agreements: Agreements,
     pub entitlements: Option<Arc<Entitlements>>,
     pub invoiced: crate::changes::invoiced::GrantHistory,
@@ -325,7 +327,7 @@ impl Contract {
     /// (docs/pricing/rules/consolidated-billing.md).
     pub fn spans_of(&self, subscription: &Subscription, account: &Account, calendar: &Calendar) -> Vec<Span> {
         let lasts = Span { to: self.until.map(|until| calendar.start(until)), ..Span::ALWAYS };
-        let own = subscription.span.written(calendar).and(&lasts);
+        let own = subscription.local_span(calendar).and(&lasts);
         let Some(periods) = account.periods() else { return Vec::from_iter(own) };
         let member = |own: &Period| Span { from: own.from, to: Some(own.until).filter(|until| until.0 < i64::MAX) };
         periods.iter().filter_map(|period| own?.and(&member(period).written(calendar))).collect()

@@ -14,7 +14,7 @@ use reckoner_core::parties::party::BillToDocument;
 use reckoner_core::pricing::document::scope::ScopeDocument;
 use reckoner_core::pricing::entitlements::document::{CapDocument, Features};
 use reckoner_core::pricing::order::Stage;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use self::clause::{
     CreditDocument, CurrencyDocument, CustomLineDocument, FeeDocument, FixedDiscountDocument, MaximumDocument,
@@ -24,6 +24,7 @@ use self::clause::{
 use self::commitment::{CommitmentDocument, UsageCommitmentDocument};
 use crate::changes::grants::GrantsDocument;
 use crate::clauses::agreement::AgreementDocument;
+use crate::subscriptions::sharing::SharingRules;
 
 /// Stands for the customer: as the contract's `customer`, as the `account` of each subscription, and as a clause's
 /// `payer`. The contract's `effective` is [`CycleId::FIRST`], and each subscription's `from` is [`Timestamp::FIRST`].
@@ -103,6 +104,9 @@ pub struct ContractDocument {
     /// The limits that authorizations enforce. Each replaces a plan's or shared contract's cap with the same id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub caps: Vec<CapDocument>,
+    /// How the customer's accounts share their reservations. Default: that of the shared contract, or else `open`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sharing: Option<SharingRules>,
 }
 
 /// Settings for the pro forma bill of one billing group. A pro forma bill shows what the group would pay as a separate
@@ -192,11 +196,16 @@ pub struct SubscriptionDocument {
     /// Number of units of the fee, from 0 to 10^9. Allowed only with `fee`. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quantity: Option<String>,
+    /// The `effective` date of the plan version that a reservation was sold under. Calls set it, so that a new version
+    /// cannot reprice a reservation that has not started. Default: the version in force at `from`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<Timestamp>,
     /// Number of seats at the start of the subscription, from 0 to 10^9. Allowed only with `plan`. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seats: Option<String>,
-    /// First day of the subscription, such as `2026-09-18`. For a fee that is prorated by time, this can be a
-    /// timestamp.
+    /// First day of the subscription, such as `2026-09-18`. It can be a timestamp for a fee that is prorated by time,
+    /// and the start of an hour for a plan with a reservation.
+    #[serde(deserialize_with = "written_time")]
     pub from: Timestamp,
     /// Id of the plan subscription that this one is an add-on to. The add-on ends no later than its parent, which
     /// cannot itself be an add-on. Allowed only with `plan`.
@@ -204,7 +213,7 @@ pub struct SubscriptionDocument {
     pub parent: Option<String>,
     /// Day or timestamp at which the subscription ends. The end is exclusive, so this day is not charged. Default: no
     /// end.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "written_end", skip_serializing_if = "Option::is_none")]
     pub to: Option<Timestamp>,
     /// If true, one-time fees and fees due in advance get a separate bill on the day they are due. If false, they
     /// appear on the regular bill for the cycle. Allowed only with `plan` or `fee`. Default: true for a new
@@ -228,6 +237,15 @@ pub struct SubscriptionDocument {
     /// it when a customer subscribes again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restarts: Option<String>,
+}
+
+fn written_time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Timestamp, D::Error> {
+    Timestamp::parse_written(&String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+}
+
+fn written_end<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Timestamp>, D::Error> {
+    let text = Option::<String>::deserialize(deserializer)?;
+    text.map(|text| Timestamp::parse_written(&text)).transpose().map_err(serde::de::Error::custom)
 }
 
 impl SubscriptionDocument {
@@ -462,6 +480,7 @@ impl ContractDocument {
             grants: GrantsDocument::default(),
             features: Features::new(),
             caps: Vec::new(),
+            sharing: None,
         }
     }
 

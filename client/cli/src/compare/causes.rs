@@ -9,7 +9,7 @@ use reckoner_files::old_bill::layout::ChargeKind;
 use reckoner_files::old_bill::reader::NEGLIGIBLE;
 use serde::{Deserialize, Serialize};
 
-use super::directory::Detail;
+use super::directory::Directory;
 use super::ours::OurCharge;
 use super::theirs::{RowCheck, TheirBill};
 
@@ -115,7 +115,7 @@ pub struct PayerBills<'a> {
     pub bill: &'a TheirBill,
     pub groups: &'a [usize],
     pub charges: &'a [OurCharge],
-    pub detail: &'a Detail,
+    pub directory: &'a Directory,
     pub mode: Rounding,
 }
 
@@ -139,7 +139,7 @@ impl<'a> PayerBills<'a> {
     fn pairs_net_of(&self, net_of: usize) -> BTreeMap<PairKey<'a>, Pair> {
         let theirs = self.groups.iter().map(|at| (*at, &self.bill.groups[*at]));
         let has_rounding = theirs.clone().any(|(_, own)| own.key.kind == ChargeKind::Rounding);
-        let prepaid_as = if self.detail.is_own_export { ChargeKind::Discount } else { ChargeKind::Credit };
+        let prepaid_as = if self.directory.detail.is_own_export { ChargeKind::Discount } else { ChargeKind::Credit };
         let mut ours = Vec::with_capacity(self.charges.len());
         for own in self.charges.iter().filter(|own| has_rounding || own.kind != ChargeKind::Rounding) {
             let account = if own.kind == ChargeKind::Usage { own.account.as_str() } else { "" };
@@ -149,6 +149,10 @@ impl<'a> PayerBills<'a> {
                 Sums { quantity: own.quantity, exact, rounding: own.rounding },
                 own,
             ));
+            if own.covered_by.is_some() {
+                let sums = Sums { exact: -own.exact - own.rounding, ..Sums::default() };
+                ours.push(((ChargeKind::Covered, account, &*own.item), sums, own));
+            }
             let apart =
                 [ChargeKind::Discount, ChargeKind::Discount, prepaid_as].into_iter().zip(own.reductions).skip(net_of);
             for (kind, exact) in apart.filter(|(_, amount)| *amount != 0) {
@@ -179,6 +183,7 @@ impl<'a> PayerBills<'a> {
             self.join_relisted(kind, &mut pairs);
         }
         self.find_allocations(&mut pairs);
+        self.find_reserved_allocations(&mut pairs);
         pairs
     }
 
@@ -211,7 +216,7 @@ impl<'a> PayerBills<'a> {
         let (Pair { theirs, ours, .. }, groups) = (pair, pair.groups.iter().map(|at| &self.bill.groups[*at]));
         let (rows, difference) =
             (groups.clone().map(|own| i128::from(own.rows)).sum::<i128>(), theirs.amount() - ours.amount());
-        let has_quantities = kind == ChargeKind::Usage && self.detail.has_quantities;
+        let has_quantities = kind == ChargeKind::Usage && self.directory.detail.has_quantities;
         let more = if has_quantities { theirs.quantity - ours.quantity } else { 0 };
         let only = match (pair.groups.is_empty(), pair.line.is_none()) {
             (true, _) => Some(Cause::OnlyOurs),
@@ -220,7 +225,7 @@ impl<'a> PayerBills<'a> {
         };
 
         if !has_quantities || only.is_some() {
-            let half_steps = (rows * power_of_ten(SCALE - self.bill.decimals) / 2).min(GROUP_ROUNDING_MAX);
+            let half_steps = self.rounding_of(rows);
             let is_rounded = difference.abs() < NEGLIGIBLE.max(if only.is_some() { 0 } else { half_steps })
                 || Money(ours.amount()).round(self.bill.decimals as i32, self.mode) == Some(Money(theirs.amount()));
             let cause = if more == 0 && is_rounded { Cause::Rounding } else { only.unwrap_or(Cause::Amount) };
@@ -240,6 +245,34 @@ impl<'a> PayerBills<'a> {
         parts.extend((!has_same_rate).then_some((Cause::Rate, of_rate)));
         parts.insert(0, (Cause::Rounding, difference - parts.iter().map(|(_, amount)| amount).sum::<i128>()));
         parts
+    }
+
+    /// The most that the rounding of some of their rows explains.
+    fn rounding_of(&self, rows: i128) -> i128 {
+        (rows * power_of_ten(SCALE - self.bill.decimals) / 2).min(GROUP_ROUNDING_MAX)
+    }
+
+    /// A reservation may cover other accounts or sizes than ours do, for the same total. Plans that can cover the same
+    /// SKU count as one.
+    fn find_reserved_allocations(&self, pairs: &mut BTreeMap<PairKey<'a>, Pair>) {
+        let mut families: Vec<BTreeSet<String>> = Vec::new();
+        for plan in BTreeSet::from_iter(self.charges.iter().filter_map(|charge| charge.covered_by.as_ref())) {
+            let mut items = self.directory.items_covered_by(plan);
+            let covered = self.charges.iter().filter(|charge| charge.covered_by.as_ref() == Some(plan));
+            items.extend(covered.map(|charge| charge.item.to_string()));
+            let related = Vec::from_iter(families.extract_if(.., |family| !family.is_disjoint(&items)));
+            families.push(related.into_iter().flatten().chain(items).collect());
+        }
+        for family in families {
+            let of_family = pairs.iter_mut().filter(|(key, _)| key.0 == ChargeKind::Covered && family.contains(key.2));
+            let of_family = Vec::from_iter(of_family.map(|(_, pair)| pair));
+            let difference: i128 = of_family.iter().map(|pair| pair.theirs.amount() - pair.ours.amount()).sum();
+            let rows = of_family.iter().flat_map(|pair| &pair.groups).map(|at| i128::from(self.bill.groups[*at].rows));
+            if difference.abs() < NEGLIGIBLE.max(self.rounding_of(rows.sum())) {
+                let parts = of_family.into_iter().flat_map(|pair| &mut pair.parts);
+                parts.filter(|(cause, _)| cause.is_finding()).for_each(|(cause, _)| *cause = Cause::Allocation);
+            }
+        }
     }
 
     /// The tiers of a SKU may fall on other accounts than ours. A SKU with a single rate has no such excuse.

@@ -7,6 +7,7 @@ use reckoner_core::account::document::HierarchyDocument;
 use reckoner_core::account::tree::Hierarchy;
 use reckoner_core::base::id::AccountId;
 use reckoner_core::base::time::CycleId;
+use reckoner_core::base::work::Work;
 use reckoner_core::pricing::catalogue::{Catalogue, MeterIndex, SkuIndex};
 use reckoner_core::pricing::document::CatalogueDocument;
 use reckoner_files::old_bill::layout::{BillFormat, Field, Layout};
@@ -181,6 +182,20 @@ impl Directory {
             catalogue.is_some_and(|own| own.meter_by_id(id.as_str()).is_some_and(|meter| self.is_by_meter(own, meter)))
         });
         by_meter.map_or_else(|| item.sku.to_string(), ToString::to_string)
+    }
+
+    /// The names under which the usage that a plan's reservation can cover is grouped.
+    pub fn items_covered_by(&self, plan: &str) -> BTreeSet<String> {
+        let (work, mut items) = (Work::trusting(u64::MAX), BTreeSet::new());
+        for catalogue in &self.catalogues {
+            let reservations = catalogue.plan(plan).iter().filter_map(|version| version.reservation.as_ref());
+            for (scope, _) in reservations.flat_map(|terms| &terms.covers) {
+                items.extend(
+                    scope.reach(catalogue, &work).flat_map(|(meter, sku)| [meter.id.to_string(), sku.id.to_string()]),
+                );
+            }
+        }
+        items
     }
 
     /// Whether their rows lack what chooses among a meter's SKUs, such as an attribute or the hour of the day.

@@ -7,10 +7,9 @@ use reckoner_core::base::id::{AccountId, Currency};
 use reckoner_core::base::money::{Money, Rate, SCALE};
 use reckoner_core::base::wide::power_of_ten;
 use reckoner_files::old_bill::layout::ChargeKind;
-use reckoner_rating::body::bill::BillBody;
+use reckoner_rating::body::bill::{BillBody, Source};
 use reckoner_render::export::charges::{Category, Charge, charges};
 use reckoner_render::invoice::issued::Invoice;
-use reckoner_render::invoice::summary::voided_bill;
 use reckoner_sdk::error::Error;
 
 use super::directory::Directory;
@@ -29,6 +28,8 @@ pub struct OurCharge {
     pub rounding: i128,
     /// What private rates take off, what other discounts do, and what a prepayment pays.
     pub reductions: [i128; 3],
+    /// The plan of the reservation that covers it. Its whole amount is then taken off as covered usage.
+    pub covered_by: Option<Arc<str>>,
     /// The bill's id, if it has one, and the line.
     pub line: (Arc<str>, u32),
 }
@@ -72,9 +73,7 @@ impl OurBills {
             let usage = item.filter(|_| kind == ChargeKind::Usage);
             let quantity = match line.zip(usage) {
                 // The export has a row for each tier, and another system has the series' quantity.
-                Some((line, _)) if directory.detail.is_own_export => {
-                    line.quantity.unwrap_or_default().0 * if voided_bill(invoice).is_some() { -1 } else { 1 }
-                }
+                Some(_) if directory.detail.is_own_export => charge.quantity.unwrap_or_default().0,
                 Some((line, item)) if counted_items.insert(line.item) => item.quantity.0,
                 _ => 0,
             };
@@ -85,6 +84,10 @@ impl OurBills {
                 charge.billed.0 - charge.effective.0
             };
             let private = charge.contracted.0 - charge.list.0;
+            let covered_by = charge.covered_by.and_then(|line| match &line.source {
+                Source::Clause { text: plan, .. } => Some(plan.clone()),
+                _ => None,
+            });
             all.push(OurCharge {
                 kind,
                 account: usage
@@ -97,7 +100,11 @@ impl OurBills {
                 rate: line.and_then(|own| own.rate),
                 exact: charge.list.0 - rounding,
                 rounding,
-                reductions: [private, charge.billed.0 - charge.list.0 - private - prepaid, prepaid],
+                reductions: match covered_by {
+                    Some(_) => [0; 3],
+                    None => [private, charge.billed.0 - charge.list.0 - private - prepaid, prepaid],
+                },
+                covered_by,
                 line: (bill.clone(), line.map_or(0, |own| own.id)),
             });
         }
@@ -120,7 +127,7 @@ fn kind_of(charge: &Charge<'_>) -> ChargeKind {
 /// How far a catalogue that rounds each line has moved an amount from quantity times rate.
 fn rounding_of(charge: &Charge<'_>, body: &BillBody) -> i128 {
     let exact =
-        charge.line.ok().filter(|_| body.exchange.is_none()).and_then(|own| Money::of(own.quantity?, own.rate?));
+        charge.line.ok().filter(|_| body.exchange.is_none()).and_then(|own| Money::of(charge.quantity?, own.rate?));
     let minor_unit = power_of_ten(SCALE - body.currency.minor_unit());
     exact.map(|exact| charge.list.0 - exact.0).filter(|rest| rest.abs() < minor_unit).unwrap_or(0)
 }

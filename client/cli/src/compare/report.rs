@@ -108,13 +108,11 @@ impl Sides<'_> {
         }
 
         let mut comparison = Comparison::default();
-        let (detail, mode) = (
-            &self.directory.detail,
-            self.directory.catalogues.first().map_or(Rounding::HalfUp, |own| own.rounding.mode),
-        );
+        let (directory, mode) =
+            (self.directory, self.directory.catalogues.first().map_or(Rounding::HalfUp, |own| own.rounding.mode));
         for (payer, groups) in &payers {
             let charges = self.ours.payers.get(&(payer.0.into(), payer.1)).map_or(&[][..], Vec::as_slice);
-            let pairs = PayerBills { bill: self.theirs, groups, charges, detail, mode }.pairs();
+            let pairs = PayerBills { bill: self.theirs, groups, charges, directory, mode }.pairs();
             pairs.iter().for_each(|(key, pair)| self.add_pair(&mut comparison, *payer, key, pair));
         }
         self.count_rows(&mut comparison);

@@ -87,7 +87,7 @@ pub enum SubscriptionsCommand {
     /// Withdraw a cancellation that has not taken effect
     Reinstate(Common),
     /// End a subscription on a given day, ignoring the plan's notice period. The customer receives a proration credit
-    /// for the unused time
+    /// for the unused time, but not for the upfront fee of a reservation that has begun
     End(Common),
 }
 
@@ -100,7 +100,8 @@ pub struct Common {
     /// ID of the subscription, if the customer has several
     #[arg(long, default_value = "main")]
     pub id: String,
-    /// Date on which the change takes effect, in the customer's time zone, such as 2026-09-11. Defaults to today
+    /// Date on which the change takes effect, in the customer's time zone, such as 2026-09-11. Defaults to today. A
+    /// reservation also takes an hour, such as 2026-09-11T18:00:00+02:00, and defaults to the current one
     #[arg(long, value_name = "DAY")]
     pub from: Option<String>,
     /// Preview the cost without changing the subscription

@@ -13,6 +13,7 @@ pub mod numbers;
 mod on_demand;
 mod payer;
 pub mod printed;
+pub(super) mod reservations;
 pub mod simulate;
 pub(super) mod summary;
 mod total_effect;

@@ -111,7 +111,7 @@ pub fn read_offers(files: &[PathBuf], pick: &Pick) -> Result<List, Error> {
         Some(currency) => currency,
         None => only_currency(&offers)?,
     };
-    let mut list = List { currency, origins: Vec::new(), items: Vec::new(), pools: Vec::new(), notes: Vec::new() };
+    let mut list = List::new(currency);
     for (file, offer) in &offers {
         list.origins.push(Origin {
             file: file.clone(),

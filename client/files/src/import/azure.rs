@@ -71,7 +71,7 @@ pub fn read_lists(files: &[PathBuf], pick: &Pick) -> Result<List, Error> {
         Some(currency) => currency,
         None => only(&pages.iter().flat_map(|(.., page)| &page.items).map(|row| row.currency_code.as_str()).collect())?,
     };
-    let mut list = List { currency, origins: Vec::new(), items: Vec::new(), pools: Vec::new(), notes: Vec::new() };
+    let mut list = List::new(currency);
     list.notes.extend(missing_pages(pages.iter().map(|(file, _, page)| (file.as_str(), page))));
 
     // The tiers of a meter may stand on several pages.

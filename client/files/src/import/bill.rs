@@ -31,6 +31,8 @@ struct UsageRates {
 struct BillRates {
     usage: BTreeMap<(String, String), UsageRates>,
     currencies: BTreeSet<String>,
+    /// The services of which a reservation covers any usage.
+    reserved: BTreeSet<String>,
 }
 
 /// The same with options, which also let it read a table with mapped columns.
@@ -69,7 +71,7 @@ pub fn read_bills_with(files: &[PathBuf], pick: &Pick, options: &BillOptions) ->
 
     let currency = only(&rates.currencies.iter().map(String::as_str).collect())?;
     let items = rates.usage.iter().flat_map(|(names, own)| own.items(names, &mut notes)).collect();
-    Ok(List { currency, origins, items, pools: Vec::new(), notes })
+    Ok(List { currency, origins, items, pools: Vec::new(), notes, hourly_services: rates.reserved })
 }
 
 impl BillRates {
@@ -83,6 +85,9 @@ impl BillRates {
         let names =
             (row.text(Field::Service).to_owned(), usage_type.ok_or("the row has no usage type or SKU")?.to_owned());
         self.currencies.extend((!self.currencies.contains(currency)).then(|| currency.to_owned()));
+        if row.is_covered() && !self.reserved.contains(&names.0) {
+            self.reserved.insert(names.0.clone());
+        }
         let own = self.usage.entry(names).or_insert_with(|| UsageRates {
             spot: Spot::new(file, format!("row {}", row.line)),
             unit: Some(row.text(Field::Unit)).filter(|unit| !unit.is_empty()).unwrap_or("units").to_owned(),

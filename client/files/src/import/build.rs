@@ -56,12 +56,17 @@ impl ImportedCatalogue {
 
 /// Makes the catalogue; what cannot be in it is among the notes.
 pub fn build(list: List, wanted: &ImportOptions<'_>) -> Result<ImportedCatalogue, Error> {
-    let List { currency, origins, items, pools, mut notes } = list;
+    let List { currency, origins, items, pools, mut notes, hourly_services } = list;
     let items = distinct(items, &mut notes);
     // From products that are left out as repeats to those that stand for them.
     let mut alias = BTreeMap::new();
     let mut meters = Meters::of(wanted.after);
     let skus = meters.add(items, &mut alias, &mut notes);
+    for meter in meters.documents.values_mut().filter(|meter| hourly_services.contains(&meter.service)) {
+        if meter.aggregation == Aggregation::Sum {
+            meter.bucket = meter.bucket.max(Bucket::Hour);
+        }
+    }
     let pools = pools_of(pools, &skus, &alias, &mut notes);
 
     // Sorting keeps sources and notes independent of the order of the files.

@@ -31,6 +31,15 @@ pub struct List {
     pub items: Vec<Item>,
     pub pools: Vec<Pool>,
     pub notes: Vec<Note>,
+    /// Their meters keep hours, so that reservations can cover them.
+    pub hourly_services: BTreeSet<String>,
+}
+
+impl List {
+    pub fn new(currency: Currency) -> List {
+        let (origins, items, pools, notes, hourly_services) = Default::default();
+        List { currency, origins, items, pools, notes, hourly_services }
+    }
 }
 
 /// A file of a list.

@@ -33,7 +33,7 @@ pub fn read_lists(files: &[PathBuf], pick: &Pick) -> Result<List, Error> {
             "LiteLLM's prices are in USD; remove --currency, and convert in the contract instead",
         ));
     }
-    let mut list = List { currency, origins: Vec::new(), items: Vec::new(), pools: Vec::new(), notes: Vec::new() };
+    let mut list = List::new(currency);
     for path in files {
         let (file, version) = (path.display().to_string(), Input::open(path)?.digest()?.to_hex()[..16].to_owned());
         let mut models = read::<Pairs<Box<RawValue>>>(path)?.0;

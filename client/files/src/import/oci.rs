@@ -75,7 +75,7 @@ pub fn read_lists(files: &[PathBuf], pick: &Pick) -> Result<List, Error> {
             only(&codes)?
         }
     };
-    let mut list = List { currency, origins: Vec::new(), items: Vec::new(), pools: Vec::new(), notes: Vec::new() };
+    let mut list = List::new(currency);
     for (file, version, prices) in read_in {
         let products = prices.items.len();
         list.origins.push(Origin { file: file.clone(), offer: OFFER.to_owned(), version, products });

@@ -76,6 +76,7 @@ pub enum Field {
     Currency,
     // The rest exist only in FOCUS.
     PricingCategory,
+    CommitmentStatus,
     Description,
     Meter,
     Tags,
@@ -105,6 +106,7 @@ const FIELDS: [(&str, &[&str], &[&str]); Field::Consumed as usize + 1] = [
     ("period", &["billbillingperiodstartdate"], &["billingperiodstart"]),
     ("currency", &["lineitemcurrencycode"], &["billingcurrency"]),
     ("", &[], &["pricingcategory"]),
+    ("", &[], &["commitmentdiscountstatus"]),
     ("", &[], &["chargedescription"]),
     ("", &[], &["skumeter"]),
     ("", &[], &["tags"]),

@@ -246,12 +246,15 @@ impl<'r> RowCells<'r> {
         if kind == ChargeKind::Discount && self.text(Field::Description) == "Rounding" {
             kind = ChargeKind::Rounding;
         }
+        // Idle hours of a reservation are no usage. Its fees have paid for them.
+        let is_idle = kind == ChargeKind::Usage && self.text(Field::CommitmentStatus) == "Unused";
+        kind = if is_idle { ChargeKind::Fee } else { kind };
 
         let billed =
             self.number(Amount, SCALE)?.ok_or("amount: the cell is empty; write 0 for a row without a cost")?;
         let may_be_reduced =
             matches!(kind, ChargeKind::Usage | ChargeKind::Fee) && (format != BillFormat::Cur || is_reserved);
-        let list = if may_be_reduced { self.number(ListAmount, SCALE)? } else { None };
+        let list = if may_be_reduced && !is_idle { self.number(ListAmount, SCALE)? } else { None };
         let amount =
             list.filter(|list| format == BillFormat::OwnFocus || (list - billed).abs() >= NEGLIGIBLE).unwrap_or(billed);
         let is_covered = is_reserved || self.text(Field::PricingCategory) == "Committed";
@@ -280,6 +283,12 @@ impl<'r> BillRow<'r> {
     /// Empty if the file lacks the column.
     pub fn text(&self, field: Field) -> &'r str {
         self.cells.text(field)
+    }
+
+    /// Whether a reservation or a savings plan covers it.
+    pub fn is_covered(&self) -> bool {
+        self.reduction.is_some_and(|(kind, _)| kind == ChargeKind::Covered)
+            || self.text(Field::Kind).eq_ignore_ascii_case("SavingsPlanCoveredUsage")
     }
 
     /// Sorted by name, without empty values.

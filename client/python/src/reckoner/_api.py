@@ -2298,6 +2298,41 @@ class ListAllCommitmentsReply:
 
 
 @dataclass(frozen=True, kw_only=True)
+class ReservationSummary:
+    """One reservation in one billing cycle. On-demand costs are after private rates, and before other discounts."""
+
+    id: str
+    plan: str
+    account: str
+    category: str
+    seats: str
+    from_: str
+    to: str
+    budget: str
+    used: str
+    utilisation: str
+    covered: str
+    coverage: str
+    amortised_cost: str
+    saving: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListReservationsReply:
+    """A customer's reservations in one billing cycle. The totals count usage once, however many reservations match
+    it."""
+
+    cycle: str
+    currency: str
+    reservations: list[ReservationSummary]
+    covered: str
+    coverage: str
+    amortised_cost: str
+    saving: str
+    next_page_token: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
 class AuthorizeReply:
     """The decision on an authorization."""
 
@@ -3165,3 +3200,13 @@ class Api:
     def iter_commitments_list_all(self, *, page_size: int | None = None) -> Iterator[CommitmentBurnDown]:
         """Iterates over the `commitments` of all pages of `commitments_list_all`."""
         return paginate(lambda token: self.commitments_list_all(page_size=page_size, page_token=token), "commitments")
+
+    def reservations_list(self, customer: str | int, *, cycle: str | None = None, page_size: int | None = None, page_token: str | None = None) -> ListReservationsReply:
+        """Lists the utilisation, coverage, amortised cost and saving of a customer's reservations in one billing cycle.
+        The running cycle counts up to the end of the current hour, and late usage counts before it is billed. Roles:
+        reader, billing, auditor, customer."""
+        return decode(ListReservationsReply, self._call("GET", "/v1/customers/{customer}/reservations", {"customer": customer}, {"cycle": cycle, "page_size": page_size, "page_token": page_token}))
+
+    def iter_reservations_list(self, customer: str | int, *, cycle: str | None = None, page_size: int | None = None) -> Iterator[ReservationSummary]:
+        """Iterates over the `reservations` of all pages of `reservations_list`."""
+        return paginate(lambda token: self.reservations_list(customer, cycle=cycle, page_size=page_size, page_token=token), "reservations")

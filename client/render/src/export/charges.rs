@@ -3,9 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use reckoner_core::base::id::ClauseId;
-use reckoner_core::base::money::Money;
+use reckoner_core::base::id::{AccountId, ClauseId};
+use reckoner_core::base::money::{Money, Quantity};
+use reckoner_core::base::wide::{Rounding, multiply_divide};
 use reckoner_core::pricing::order::Stage;
+use reckoner_core::pricing::reservation::document::ReservationCategory;
 use reckoner_rating::body::bill::{Line, LineKind, Source};
 use reckoner_rating::usage::attribute::prorata;
 use reckoner_sdk::error::Error;
@@ -49,17 +51,82 @@ pub struct Charge<'i> {
     pub billed: Money,
     /// Those that made it or changed it.
     pub clauses: BTreeSet<&'i ClauseId>,
+    /// That of its line, or the part of it that a reservation covers or leaves.
+    pub quantity: Option<Quantity>,
+    /// The covered line, if a reservation pays for this usage.
+    pub covered_by: Option<&'i Line>,
+    /// Set by [`super::reservations::amortised_charges`], which also gives covered usage its effective cost.
+    pub commitment: Option<Box<Commitment<'i>>>,
+}
+
+/// The reservation that a charge buys, uses or leaves unused.
+#[derive(Debug)]
+pub struct Commitment<'i> {
+    pub id: String,
+    pub plan: &'i str,
+    pub category: ReservationCategory,
+    pub owner: &'i AccountId,
+    /// That of its fees.
+    pub service: &'i str,
+    /// `None` for a purchase.
+    pub status: Option<CommitmentStatus>,
+    pub is_upfront: bool,
+    /// In the unit of the budget.
+    pub quantity: Option<Quantity>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CommitmentStatus {
+    Used,
+    Unused,
 }
 
 impl<'i> Charge<'i> {
-    fn new(line: Result<&'i Line, &'static str>, category: Category, amount: Money) -> Charge<'i> {
-        let clauses = line.ok().and_then(clause_of).into_iter().collect();
-        Charge { line, category, list: amount, contracted: amount, effective: amount, billed: amount, clauses }
+    pub(super) fn new(line: Result<&'i Line, &'static str>, category: Category, amount: Money) -> Charge<'i> {
+        Charge {
+            line,
+            category,
+            list: amount,
+            contracted: amount,
+            effective: amount,
+            billed: amount,
+            clauses: line.ok().and_then(clause_of).into_iter().collect(),
+            quantity: line.ok().and_then(|line| line.quantity),
+            covered_by: None,
+            commitment: None,
+        }
     }
 
-    fn negated(self) -> Charge<'i> {
+    pub(super) fn negated(mut self) -> Charge<'i> {
+        let of_commitment = self.commitment.iter_mut().map(|commitment| &mut commitment.quantity);
+        of_commitment.chain([&mut self.quantity]).flatten().for_each(|quantity| quantity.0 = -quantity.0);
         let Charge { list, contracted, effective, billed, .. } = self;
         Charge { list: -list, contracted: -contracted, effective: -effective, billed: -billed, ..self }
+    }
+
+    /// Moves the units of a covered line, whose `amount` takes off their cost, to a charge of their own.
+    fn split_off(&mut self, line: &'i Line, amount: Money) -> Charge<'i> {
+        let (units, contracted) = (line.quantity.unwrap_or_default(), -amount);
+        let list = match self.contracted.0 {
+            0 => contracted,
+            _ if self.quantity == Some(units) => self.list,
+            whole => Money(
+                multiply_divide(contracted.0 * whole.signum(), self.list.0, whole.abs(), Rounding::HalfUp)
+                    .unwrap_or(contracted.0),
+            ),
+        };
+        self.quantity = Some(Quantity(self.quantity.unwrap_or_default().0 - units.0));
+        self.list.0 -= list.0;
+        [&mut self.contracted, &mut self.effective, &mut self.billed].into_iter().for_each(|cost| cost.0 += amount.0);
+        let clauses = self.clauses.iter().copied().chain(clause_of(line)).collect();
+        let free = Charge::new(self.line, Category::Usage, Money::ZERO);
+        Charge { list, contracted, clauses, quantity: Some(units), covered_by: Some(line), ..free }
+    }
+
+    /// Whether reservations have covered all of it.
+    fn is_empty(&self) -> bool {
+        self.quantity == Some(Quantity::ZERO)
+            && [self.list, self.contracted, self.effective, self.billed] == [Money::ZERO; 4]
     }
 
     /// FOCUS has no price below zero, which a private rate could leave on a correction.
@@ -90,6 +157,18 @@ pub fn charges(invoice: &Invoice) -> Result<Vec<Charge<'_>>, Error> {
         // A discount belongs to the slice that it names, else to all of its series by what they have come to.
         let slice =
             line.slice.and_then(|id| of_item.iter().copied().find(|at| all[*at].line.is_ok_and(|own| own.id == id)));
+        if line.kind() == LineKind::Covered {
+            // A correction can cover usage that has not changed. That takes back a charge at the standard price.
+            let standard = slice.unwrap_or_else(|| {
+                of_item.push(all.len());
+                let charge = Charge::new(Ok(line), Category::Usage, Money::ZERO);
+                all.push(Charge { quantity: None, clauses: BTreeSet::new(), ..charge });
+                all.len() - 1
+            });
+            let covered = all[standard].split_off(line, amount);
+            all.push(covered);
+            continue;
+        }
         let fits = line.stage != Stage::PrivateRates || slice.is_some_and(|at| all[at].keeps_its_sign(amount));
         if category.is_none() && !of_item.is_empty() && fits {
             let bearers = slice.map_or(of_item.clone(), |at| vec![at]);
@@ -111,6 +190,10 @@ pub fn charges(invoice: &Invoice) -> Result<Vec<Charge<'_>>, Error> {
         all.push(charge);
     }
 
+    if invoice.body.stages.contains(&Stage::Reservations) {
+        all.retain(|charge| !charge.is_empty());
+    }
+
     let rest = Money(invoice.body.charged().0 - all.iter().map(|own| own.billed.0).sum::<i128>());
     let last = [("Already refunded", invoice.body.already_refunded), ("Rounding", rest)];
     let last = last.into_iter().filter(|(_, amount)| !amount.is_zero());
@@ -122,7 +205,7 @@ pub fn charges(invoice: &Invoice) -> Result<Vec<Charge<'_>>, Error> {
 fn category_of(line: &Line) -> Option<Category> {
     match kind_of(line) {
         LineKind::Discount | LineKind::Surcharge | LineKind::Prepaid => None,
-        LineKind::Usage => Some(Category::Usage),
+        LineKind::Usage | LineKind::Covered => Some(Category::Usage),
         LineKind::Fee | LineKind::TrueUp | LineKind::Shortfall => Some(Category::Purchase),
         LineKind::Credit | LineKind::Refund => Some(Category::Credit),
         LineKind::Tax => Some(Category::Tax),

@@ -8,11 +8,12 @@ use reckoner_core::base::money::{Money, Quantity, RATE_SCALE, Rate};
 use reckoner_core::base::time::{Period, Timestamp};
 use reckoner_core::base::wide::{Rounding, multiply_divide, power_of_ten};
 use reckoner_core::pricing::order::Stage;
+use reckoner_core::pricing::reservation::document::ReservationCategory;
 use reckoner_rating::body::bill::{Item, Line, Source, Tier};
 use reckoner_rating::body::view::LineView;
 use serde_json::{Map, json};
 
-use super::charges::{Category, Charge};
+use super::charges::{Category, Charge, Commitment, CommitmentStatus};
 use super::commitments::commitment_id;
 use super::table::ColumnType::{Count, Decimal, Price, Text, Time};
 use super::table::{Column, Row};
@@ -34,6 +35,13 @@ pub const COST_AND_USAGE: &[Column] = &[
     ("ChargeFrequency", Text),
     ("ChargePeriodEnd", Time),
     ("ChargePeriodStart", Time),
+    ("CommitmentDiscountCategory", Text),
+    ("CommitmentDiscountId", Text),
+    ("CommitmentDiscountName", Text),
+    ("CommitmentDiscountQuantity", Decimal),
+    ("CommitmentDiscountStatus", Text),
+    ("CommitmentDiscountType", Text),
+    ("CommitmentDiscountUnit", Text),
     ("ConsumedQuantity", Decimal),
     ("ConsumedUnit", Text),
     ("ContractApplied", Text),
@@ -127,6 +135,7 @@ pub(super) fn cost_and_usage(
 ) {
     let (body, issuer, period) = (&invoice.body, invoice.seller.issuer.name.as_str(), invoice.period());
     let (currency, number) = (body.currency.to_string(), invoice.printed_number(&invoice.number));
+    let priced_in = body.priced_in().to_string();
     let is_correction = matches!(&*invoice.kind, "correction" | "refund" | "void" | "reissue");
     let (mut shared, mut texts) = ([Value::Null; COST_AND_USAGE.len()], ChargeTexts::default());
     set!(shared in COST_AND_USAGE:
@@ -144,7 +153,13 @@ pub(super) fn cost_and_usage(
         let priced = series.filter(|_| matches!(charge.category, Category::Usage | Category::Purchase));
         texts.describe(number, charge, (service, category), series.map(|(_, item)| item));
         texts.describe_price(invoice, priced.map(|(line, _)| line));
-        let description = charge.line.map_or_else(str::to_owned, |line| invoice.describe(line));
+        let description = match (charge.covered_by, series) {
+            (Some(line), _) => invoice.describe(line),
+            (None, Some((line, item))) if line.stage == Stage::Reservations => {
+                invoice.seller.product(item.sku.as_str()).to_owned()
+            }
+            _ => charge.line.map_or_else(str::to_owned, |line| invoice.describe(line)),
+        };
         let applied = applied(invoice, charge, commitments);
         set!(row in COST_AND_USAGE:
             "BilledCost" = charge.billed, "EffectiveCost" = charge.effective,
@@ -156,10 +171,11 @@ pub(super) fn cost_and_usage(
             "ServiceSubcategory" = texts.subcategory.as_str(), "InvoiceDetailId" = texts.detail_id.as_str(),
             "SkuPriceId" = texts.price_id.as_str(), "SkuPriceDetails" = texts.price_details.as_str(),
             "Tags" = texts.tags.as_str(), "ContractApplied" = applied.as_deref(),
-            "x_Clauses" = texts.clauses.as_str(), "x_Line" = charge.line.ok().map(|line| u64::from(line.id)),
+            "x_Clauses" = texts.clauses.as_str(), "x_Line" = charge.covered_by.or(charge.line.ok()).map(|line| u64::from(line.id)),
         );
         series.into_iter().for_each(|(_, item)| set_series(&mut row, item));
-        priced.into_iter().for_each(|priced| set_price(&mut row, invoice, charge, priced));
+        priced.into_iter().for_each(|priced| set_price(&mut row, charge, priced));
+        charge.commitment.iter().for_each(|commitment| set_commitment(&mut row, commitment, &priced_in));
         sink(&row);
     }
 }
@@ -266,10 +282,8 @@ fn set_series<'a>(row: &mut [Value<'a>], item: &'a Item) {
 
 /// FOCUS has a cost be its quantity times a price that is not below zero. So where packages, parts of periods or an
 /// exchange make the line's own rate another one, the price follows from the cost.
-fn set_price<'a>(row: &mut [Value<'a>], invoice: &Invoice, charge: &Charge<'_>, (line, item): (&Line, &'a Item)) {
-    // The charges of a void have the lines of the bill that it cancels.
-    let sign = if voided_bill(invoice).is_some() { -1 } else { 1 };
-    let counted = line.quantity.filter(|own| !own.is_zero()).map(|own| Quantity(sign * own.0));
+fn set_price<'a>(row: &mut [Value<'a>], charge: &Charge<'_>, (line, item): (&Line, &'a Item)) {
+    let counted = charge.quantity.filter(|quantity| !quantity.is_zero());
     let unit = Some(&*item.unit).filter(|unit| counted.is_some() && !unit.is_empty()).unwrap_or(UNITS);
     let quantity = counted.unwrap_or(Quantity::ONE);
     let quantity = if charge.list.is_zero() { quantity } else { Quantity(quantity.0.abs() * charge.list.0.signum()) };
@@ -288,6 +302,44 @@ fn set_price<'a>(row: &mut [Value<'a>], invoice: &Invoice, charge: &Charge<'_>, 
     }
 }
 
+fn set_commitment<'a>(row: &mut [Value<'a>], commitment: &'a Commitment<'_>, currency: &'a str) {
+    let Commitment { id, plan, category, owner, status, quantity, .. } = commitment;
+    let (category, kind, unit) = match category {
+        ReservationCategory::Spend => ("Spend", "Savings Plan", currency),
+        ReservationCategory::Usage => ("Usage", "Reserved Capacity", UNITS),
+    };
+    set!(row in COST_AND_USAGE:
+        "CommitmentDiscountId" = id.as_str(),
+        "CommitmentDiscountName" = *plan,
+        "CommitmentDiscountCategory" = category,
+        "CommitmentDiscountType" = kind,
+        "CommitmentDiscountQuantity" = *quantity,
+        "CommitmentDiscountUnit" = quantity.map(|_| unit),
+    );
+    if *status != Some(CommitmentStatus::Used) {
+        set!(row in COST_AND_USAGE: "ResourceId" = id.as_str());
+    }
+    match status {
+        None => (),
+        Some(CommitmentStatus::Used) => {
+            set!(row in COST_AND_USAGE: "CommitmentDiscountStatus" = "Used", "PricingCategory" = "Committed");
+        }
+        Some(CommitmentStatus::Unused) => set!(row in COST_AND_USAGE:
+            "CommitmentDiscountStatus" = "Unused",
+            "PricingCategory" = "Committed",
+            "PricingQuantity" = *quantity,
+            "PricingUnit" = unit,
+            "ListUnitPrice" = Rate::ZERO,
+            "ContractedUnitPrice" = Rate::ZERO,
+            "SkuId" = *plan,
+            "SkuPriceId" = *plan,
+            "SubAccountId" = owner.as_str(),
+            "SubAccountName" = owner.as_str(),
+            "SubAccountType" = "Account",
+        ),
+    }
+}
+
 /// Which commitments a charge counts towards. Its cost keeps its digits, so the JSON is written by hand.
 fn applied(invoice: &Invoice, charge: &Charge<'_>, commitments: &BTreeSet<&str>) -> Option<String> {
     let element = |clause: &str| {
@@ -299,9 +351,11 @@ fn applied(invoice: &Invoice, charge: &Charge<'_>, commitments: &BTreeSet<&str>)
     (!elements.is_empty()).then(|| format!(r#"{{"Elements":[{}]}}"#, elements.join(",")))
 }
 
-fn service_of<'i>(invoice: &'i Invoice, charge: &Charge<'_>) -> &'i str {
+fn service_of<'i>(invoice: &'i Invoice, charge: &Charge<'i>) -> &'i str {
     let item = charge.line.ok().and_then(|line| invoice.body.item(line));
-    item.map(|item| item.series.service.as_str()).filter(|own| !own.is_empty()).unwrap_or("Billing")
+    let service =
+        item.map(|item| item.series.service.as_str()).or(charge.commitment.as_ref().map(|terms| terms.service));
+    service.filter(|service| !service.is_empty()).unwrap_or("Billing")
 }
 
 fn detail_id<'a>(invoice_number: &'a str, category: Category, service: &'a str) -> [&'a str; 5] {
@@ -316,9 +370,10 @@ fn fee_days(invoice: &Invoice, charge: &Charge<'_>) -> Option<Period> {
 }
 
 fn frequency_of(charge: &Charge<'_>) -> &'static str {
+    let is_upfront = charge.commitment.as_ref().is_some_and(|commitment| commitment.is_upfront);
     match (charge.category, charge.line.map(|line| (&line.source, line.stage))) {
         (Category::Usage, _) => "Usage-Based",
-        (_, Ok((Source::Fee { of, .. }, _))) if of.from < of.until => "Recurring",
+        (_, Ok((Source::Fee { of, .. }, _))) if of.from < of.until && !is_upfront => "Recurring",
         (Category::Purchase, Ok((Source::Clause { .. }, Stage::Limits | Stage::UsageCommitment))) => "Recurring",
         _ => "One-Time",
     }

@@ -15,6 +15,7 @@ pub mod parquet;
 pub mod partitions;
 mod plain;
 pub(crate) mod prepayments;
+pub mod reservations;
 pub mod run;
 mod sellers;
 pub mod table;

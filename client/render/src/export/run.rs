@@ -17,11 +17,11 @@ use reckoner_sdk::proto::{CustomerBills, GetUsageRequest, Hierarchy, ShowBillsRe
 use reckoner_sdk::task::Offload;
 use serde::{Deserialize, Serialize};
 
-use super::charges::charges;
 use super::commitments::commitments;
 use super::dataset::Dataset;
 use super::face_value::RemainderReader;
 use super::focus::{self, BillingPeriods};
+use super::reservations::amortised_charges;
 use super::table::{Row, collect_rows, csv_rows};
 use super::values::{RowSink, Value};
 use super::{journal, plain};
@@ -269,7 +269,7 @@ fn render_to(invoices: &[Invoice], datasets: &[Dataset], mut sink: Option<Datase
             .or_insert(period.from);
         *latest = invoice.issued_at.max(*latest);
 
-        let (own, charges) = (commitments(invoice), charges(invoice)?);
+        let (own, charges) = (commitments(invoice), amortised_charges(invoice)?);
         let clauses = own.iter().map(|(clause, _)| *clause).collect();
         // A credit note names the contract of its bill, which an amendment may have superseded.
         for (clause, row) in own {

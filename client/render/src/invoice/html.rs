@@ -196,7 +196,7 @@ fn row(invoice: &Invoice, line: &Line, periods: &UsagePeriods<'_>) -> Markup {
                 (grouped(&quantity.to_string())) " "
                 span.quiet { @if item.unit.starts_with(|own: char| own.is_ascii_digit()) { "× " } (item.unit) }
             } }
-            td.number { @if let Some(rate) = line.rate {
+            td.number { @if let Some(rate) = line.rate.filter(|_| line.stage != Stage::Reservations) {
                 @if line.is_percentage() { (rate.percent()) " %" } @else { (rate) }
             } }
             td.number { (exact(line.amount, invoice.body.priced_in())) }

@@ -126,7 +126,11 @@ impl Seller {
         &self.shared
     }
 
-    pub(super) fn catalogue_with_plans(&self) -> Option<&Catalogue> {
+    pub(crate) fn has_reservations(&self) -> bool {
+        self.with_plans.iter().flat_map(|(document, _)| &document.plans).any(|plan| plan.reservation.is_some())
+    }
+
+    pub(crate) fn catalogue_with_plans(&self) -> Option<&Catalogue> {
         let (document, compiled) = self.with_plans.as_ref()?;
         compiled.get_or_init(|| Catalogue::read(document).ok()).as_ref()
     }
@@ -142,7 +146,7 @@ impl Seller {
     }
 
     /// The display name of a SKU or a fee.
-    pub(super) fn product<'s>(&'s self, id: &'s str) -> &'s str {
+    pub(crate) fn product<'s>(&'s self, id: &'s str) -> &'s str {
         self.names.get(id).map_or(id, String::as_str)
     }
 
@@ -279,6 +283,9 @@ impl Invoice {
             Source::Fee { part, .. } => format!("{name}, {}", days(part)),
             Source::Clause { text, .. } if line.kind() == LineKind::InPrices => {
                 format!("{text}, {}", self.word("in prices"))
+            }
+            Source::Clause { clause, .. } if line.kind() == LineKind::Covered => {
+                format!("{} {clause}", with("covered by"))
             }
             Source::Clause { clause, text, .. } if **text == *GOES_BACK => format!("{} {clause}", with("goes back to")),
             Source::Clause { text, .. } if **text == *ALREADY_REFUNDED => with("Already refunded"),

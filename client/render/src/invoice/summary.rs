@@ -64,7 +64,8 @@ pub fn summary(invoice: &Invoice) -> Result<Vec<Sum>, Error> {
     let rated = body.rated_lines().len();
     // Most lines are usage or discounts of the same service as the line before, and share its sum.
     let service = |line: &Line| {
-        let is_plain = matches!(line.kind(), LineKind::Usage | LineKind::Discount) && line.id as usize <= rated;
+        let is_plain = matches!(line.kind(), LineKind::Usage | LineKind::Covered | LineKind::Discount)
+            && line.id as usize <= rated;
         body.item(line).filter(|_| is_plain).map(|item| &item.series.service)
     };
     let runs = body.lines.chunk_by(|line, next| service(line).is_some_and(|name| Some(name) == service(next)));

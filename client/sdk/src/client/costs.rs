@@ -1,4 +1,4 @@
-//! The call that reports a customer's costs.
+//! The calls that report a customer's costs.
 
 use super::Client;
 use super::calls::calls;
@@ -9,4 +9,10 @@ calls! {
     costs:
     /// Divides a billing cycle's usage charges by day and by dimension.
     costs = QUERY(QueryCostsRequest) -> QueryCostsReply at customer;
+}
+
+calls! {
+    reservations:
+    /// The utilisation, coverage, amortised cost and saving of a customer's reservations in one cycle.
+    list_reservations = LIST(ListReservationsRequest) -> ListReservationsReply at customer;
 }

@@ -51,6 +51,12 @@ pub(super) async fn check(
         let why = "`prepaid_expires_after` and daily caps need every node to run this release".to_owned();
         return Ok((None, vec![unknown("name", why, "finish the upgrade and try again")]));
     }
+    let has_reservations = document.plans.iter().any(|plan| plan.reservation.is_some())
+        || document.shared.iter().any(|terms| terms.fields.contains_key("sharing"));
+    if has_reservations && !upgrade::is_supported(context, Feature::Reservations).await {
+        let why = "`reservation` and `sharing` need every node to run this release".to_owned();
+        return Ok((None, vec![unknown("name", why, "finish the upgrade and try again")]));
+    }
     let (copy, replaced) = (document.clone(), base.clone());
     let compile = move || {
         let catalogue = Catalogue::compile(&copy)?;

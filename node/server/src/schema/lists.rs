@@ -3,7 +3,7 @@
 use super::calls::{Call, Route};
 
 /// Each route with the field of its reply that holds the items.
-const LISTS: [(&str, &str); 32] = [
+const LISTS: [(&str, &str); 33] = [
     ("/v1/audit/customers", "lines"),
     ("/v1/catalogues", "versions"),
     ("/v1/catalogues/{name}/versions", "versions"),
@@ -18,6 +18,7 @@ const LISTS: [(&str, &str); 32] = [
     ("/v1/customers/{customer}/invoices", "invoices"),
     ("/v1/customers/{customer}/payers", "payers"),
     ("/v1/customers/{customer}/records", "records"),
+    ("/v1/customers/{customer}/reservations", "reservations"),
     ("/v1/customers/{customer}/sales", "sales"),
     ("/v1/customers/{customer}/subscriptions", "subscriptions"),
     ("/v1/customers/{customer}/watches", "watches"),

@@ -222,6 +222,16 @@ impl Calendar {
         if at.0 % DAY == 0 { at } else { self.local(at) }
     }
 
+    /// The local hour that holds a time in a document.
+    pub fn written_hour(&self, at: Timestamp) -> Timestamp {
+        Timestamp(self.written(at).0.div_euclid(HOUR) * HOUR)
+    }
+
+    /// A local time as a document has it: the inverse of [`Calendar::written`].
+    pub fn to_written(&self, local: Timestamp) -> Timestamp {
+        if local.0 % DAY == 0 { local } else { self.instant(local).unlike_a_date() }
+    }
+
     /// The local time at which a cycle begins. It bears the name of the month in which it does.
     pub fn start(&self, cycle: CycleId) -> Timestamp {
         day_of_month(cycle.ordinal() as i32, self.day())

@@ -268,6 +268,8 @@ pub enum Feature {
     PlanMonths,
     /// Top-ups can expire, expiry raises events, refunds follow what a wallet has paid, and a cap can be for a day.
     Wallets,
+    /// A plan can reserve capacity or spend by the hour, and a contract says how accounts share it.
+    Reservations,
 }
 
 impl Feature {
@@ -299,7 +301,8 @@ impl Feature {
             | RecordStates
             | RearmedAlerts
             | PlanMonths
-            | Wallets => 4,
+            | Wallets
+            | Reservations => 4,
         }
     }
 }

@@ -85,6 +85,17 @@ impl Timestamp {
         Offset::UTC.to_datetime(time)
     }
 
+    /// Documents store a date as its midnight in UTC, so an instant at that time moves on by a nanosecond.
+    pub fn unlike_a_date(self) -> Self {
+        Timestamp(self.0 + i64::from(self.0 % DAY == 0))
+    }
+
+    /// Reads a date or an instant of a document. Midnight in UTC is a date only if it is written in UTC.
+    pub fn parse_written(text: &str) -> Result<Self, BadId> {
+        let has_offset = text.len() > 10 && !text.ends_with(['Z', 'z']) && !text.ends_with("00:00");
+        text.parse().map(|time: Self| if has_offset { time.unlike_a_date() } else { time })
+    }
+
     /// The UTC day that holds this instant.
     pub fn date(self) -> Date {
         self.civil().date()

@@ -26,7 +26,7 @@ const LOGO_BYTES_MAX: usize = 88_000;
 const LOGO_TYPES: [&str; 3] = ["png", "jpeg", "svg+xml"];
 
 /// The words of a printed bill, which an issuer may translate.
-pub const WORDS: [&str; 42] = [
+pub const WORDS: [&str; 43] = [
     "Invoice",
     "Credit note",
     "Number",
@@ -69,6 +69,7 @@ pub const WORDS: [&str; 42] = [
     "in prices",
     "unused",
     "goes back to",
+    "covered by",
 ];
 
 /// Further words that an issuer may translate: the texts on taxes and credit notes.

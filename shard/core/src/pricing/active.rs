@@ -47,6 +47,11 @@ impl Span {
         Span { from: calendar.written(self.from), to: self.to.map(|to| calendar.written(to)) }
     }
 
+    /// The same for a span of whole hours.
+    pub fn written_hours(&self, calendar: &Calendar) -> Span {
+        Span { from: calendar.written_hour(self.from), to: self.to.map(|to| calendar.written_hour(to)) }
+    }
+
     /// Whether any instant of the period counts.
     pub fn is_active(&self, period: &Period) -> bool {
         self.from < period.until && self.to.is_none_or(|to| period.from < to)

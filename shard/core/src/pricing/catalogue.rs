@@ -20,6 +20,7 @@ use super::limits::{COUNTER_MAX, CYCLE_HOURS_MIN, LOT_COST_MAX, LOT_UNITS_MAX};
 use super::order::Stage;
 use super::pool::{FreePool, SplitBy};
 use super::rate::Ladder;
+use super::reservation::terms::ReservationTerms;
 use super::rounding::RoundingRule;
 use super::seat_tiers::SeatTier;
 use super::selector::Pattern;
@@ -177,6 +178,7 @@ pub struct Plan {
     pub skus: BTreeMap<SkuIndex, SkuIndex>,
     pub discounts: Vec<Discount>,
     pub entitlements: Option<Arc<Entitlements>>,
+    pub reservation: Option<Arc<ReservationTerms>>,
     /// The services of a seller's plan. Empty for a plan of the operator.
     pub services: Vec<Arc<str>>,
     /// The plan with the prices and allowances of its trial, if those differ.

@@ -11,6 +11,7 @@ pub(super) mod overlap;
 pub(super) mod plan;
 pub(super) mod price;
 pub(super) mod record;
+pub(super) mod reservation;
 pub(super) mod self_service;
 pub(super) mod sellers;
 pub(super) mod trial;

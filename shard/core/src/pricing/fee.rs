@@ -65,6 +65,8 @@ pub struct Schedule {
     pub reductions: Vec<Reduction>,
     /// The shares that are taken off the fee on some days. Less was paid for those, so less comes back of them.
     pub discounts: Vec<(Span, Rate)>,
+    /// The end of the term that a one-time fee pays for. Only the upfront fee of a reservation has one.
+    pub term_end: Option<Timestamp>,
 }
 
 /// A quantity of a fee that was paid in advance and is given up within its period.
@@ -85,7 +87,7 @@ impl Schedule {
 
     /// A fee that is taken whole and without discounts.
     pub fn anchored(span: Span, paid: Span, anchor: Anchor) -> Schedule {
-        Schedule { span, paid, anchor, follows: None, reductions: Vec::new(), discounts: Vec::new() }
+        Schedule { span, paid, anchor, follows: None, reductions: Vec::new(), discounts: Vec::new(), term_end: None }
     }
 
     /// The same for a part of its span.
@@ -137,7 +139,7 @@ impl Fee {
 
         // A one-time fee is due in full when the subscription begins.
         if self.period == FeePeriod::Once {
-            let whole = Period { from: span.from, until: span.from };
+            let whole = Period { from: span.from, until: schedule.term_end.unwrap_or(span.from) };
             let amount = self.share(quantity, &whole, (&whole, whole.from))?;
             let is_due = cycle.contains(span.from) && span.from <= by && !amount.is_zero();
             let due = is_due.then_some(FeePart { of: whole, part: whole, quantity, amount, returned: None });

@@ -50,6 +50,9 @@ pub const PLANS_MAX: usize = 2_000;
 /// Fees, allowances, prices or discounts of one plan, each.
 pub const PLAN_PARTS_MAX: usize = 200;
 
+/// Entries of a reservation's `covers`.
+pub const COVERS_MAX: usize = 2_000;
+
 /// Days of a trial or a notice: ten years.
 pub const PLAN_DAYS_MAX: u32 = 3_660;
 

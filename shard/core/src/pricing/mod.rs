@@ -17,6 +17,7 @@ pub mod order;
 pub mod pool;
 pub mod postal;
 pub mod rate;
+pub mod reservation;
 pub mod rounding;
 pub mod scope;
 mod seat_tiers;

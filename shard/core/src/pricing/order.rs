@@ -47,6 +47,10 @@ pub enum Stage {
     Tax,
     /// Rounds the payable amount, by default to the currency's minor unit. This stage must be last.
     Rounding,
+    /// Takes off the usage that reservations cover. No document lists it: it follows `private_rates` on the bills of a
+    /// customer with a reservation.
+    #[serde(skip_deserializing)]
+    Reservations,
 }
 
 /// The order of a catalogue that states none. Bills from machine version 4 on use it with the [`FIXED_END`]. Stored
@@ -80,7 +84,7 @@ pub struct StageSet(u32);
 
 impl StageSet {
     pub fn of(is_member: impl Fn(Stage) -> bool) -> StageSet {
-        DEFAULT_ORDER.into_iter().filter(|stage| is_member(*stage)).collect()
+        Stage::all().filter(|stage| is_member(*stage)).collect()
     }
 
     pub fn contains(self, stage: Stage) -> bool {
@@ -115,6 +119,10 @@ pub fn replacement(stated: &[Stage]) -> Option<String> {
 }
 
 impl Stage {
+    pub fn all() -> impl Iterator<Item = Stage> {
+        DEFAULT_ORDER.into_iter().chain([Stage::Reservations])
+    }
+
     /// The name in documents and on bills.
     pub fn name(self) -> &'static str {
         match self {
@@ -134,6 +142,7 @@ impl Stage {
             Stage::Shortfall => "shortfall",
             Stage::Tax => "tax",
             Stage::Rounding => "rounding",
+            Stage::Reservations => "reservations",
         }
     }
 }

@@ -324,6 +324,9 @@ impl PricePart {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LineKind {
     Usage,
+    /// Takes off the cost of usage that a reservation covers. Its clause is the subscription, its text the plan, its
+    /// rate the budget that a unit takes, and its base the amortised cost of its units.
+    Covered,
     Discount,
     /// A clause that was told it may raise, and did; or what lies beyond a commitment on usage.
     Surcharge,
@@ -350,6 +353,7 @@ impl LineKind {
     pub fn name(self) -> &'static str {
         match self {
             LineKind::Usage => "usage",
+            LineKind::Covered => "covered",
             LineKind::Discount => "discount",
             LineKind::Surcharge => "surcharge",
             LineKind::Credit => "credit",
@@ -375,6 +379,7 @@ impl Line {
             Source::Clause { drawn, tier, base, .. } => match self.stage {
                 // What refunds have paid back before of a fee that comes back.
                 Stage::Usage => LineKind::Refund,
+                Stage::Reservations => LineKind::Covered,
                 Stage::CreditsBefore | Stage::CreditsAfter => LineKind::Credit,
                 Stage::Prepayment if *drawn => LineKind::Prepaid,
                 Stage::Fees => LineKind::Fee,

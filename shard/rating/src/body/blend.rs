@@ -31,9 +31,12 @@ impl Sums {
             LineKind::Fee | LineKind::TrueUp | LineKind::Shortfall | LineKind::Tax | LineKind::InPrices => {
                 self.charges.0 += amount.0
             }
-            LineKind::Discount | LineKind::Surcharge | LineKind::Credit | LineKind::Prepaid | LineKind::Rounding => {
-                self.discounts.0 += amount.0
-            }
+            LineKind::Covered
+            | LineKind::Discount
+            | LineKind::Surcharge
+            | LineKind::Credit
+            | LineKind::Prepaid
+            | LineKind::Rounding => self.discounts.0 += amount.0,
             // Of no account, service or SKU.
             LineKind::Refund => {}
         }

@@ -231,6 +231,12 @@ fn sentence(body: &BillBody, line: &Line) -> String {
                 "{start}: subscription {subscription} {what} {quantity} {unit} of fee {fee} at {rate} {span} ({contract}, {catalogue})"
             )
         }
+        Source::Clause { clause, text, base, .. } if line.kind() == LineKind::Covered => format!(
+            "{start}: subscription {clause} to plan {text} covers {quantity} {unit} of {sku}; each takes {rate} of its \
+             hour's budget, and together they have {} of its fees ({}, {catalogue})",
+            money(*base),
+            contract_of(body)
+        ),
         Source::Clause { text, .. } if line.is_one_off() => {
             let (quantity, rate) = (line.quantity.unwrap_or_default(), line.rate.unwrap_or_default());
             format!("{start}: one-off charge \"{text}\", {quantity} at {rate} {}", body.priced_in())

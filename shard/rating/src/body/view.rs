@@ -116,8 +116,8 @@ pub struct RefundView {
 pub struct LineView {
     /// From 1.
     pub id: u32,
-    /// `usage`, `discount`, `surcharge`, `credit`, `prepaid`, `fee`, `true_up`, `shortfall`, `tax`, `in_prices`,
-    /// `rounding`, `refund`.
+    /// `usage`, `covered`, `discount`, `surcharge`, `credit`, `prepaid`, `fee`, `true_up`, `shortfall`, `tax`,
+    /// `in_prices`, `rounding`, `refund`.
     pub kind: &'static str,
     pub stage: Stage,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -215,7 +215,7 @@ pub enum MadeBy {
     Clause {
         clause: ClauseId,
         text: String,
-        /// The amount that it was applied to.
+        /// The amount that it was applied to. A covered line has its amortised cost here.
         base: Money,
         /// Taken from the clause's balance.
         #[serde(skip_serializing_if = "std::ops::Not::not")]

@@ -4,7 +4,7 @@
 use reckoner_core::base::money::{Money, Quantity};
 use reckoner_core::base::packed::Pack;
 use reckoner_core::base::{formats, zigzag};
-use reckoner_core::pricing::order::{DEFAULT_ORDER, Stage};
+use reckoner_core::pricing::order::Stage;
 
 /// Number of this encoding; a later one reads this one too.
 pub const BODY_FORMAT: u32 = formats::BILL_BODY.newest;
@@ -359,6 +359,7 @@ pub struct UnpricedUsage {
 #[inline]
 pub fn stage_number(stage: Stage) -> u32 {
     match stage {
+        Stage::Reservations => 1,
         Stage::Usage => 3,
         Stage::PrivateRates => 4,
         Stage::UsageWaiver => 5,
@@ -380,7 +381,7 @@ pub fn stage_number(stage: Stage) -> u32 {
 
 /// The stage of a number.
 pub fn stage_of(number: u32) -> Option<Stage> {
-    DEFAULT_ORDER.into_iter().find(|stage| stage_number(*stage) == number)
+    Stage::all().find(|stage| stage_number(*stage) == number)
 }
 
 /// Pool keys from here on are attributes: the string's number plus this.

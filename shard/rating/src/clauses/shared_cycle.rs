@@ -4,6 +4,7 @@ use reckoner_core::base::ladder_span::LadderSpan;
 use reckoner_core::base::money::Money;
 use reckoner_core::pricing::active::Span;
 use reckoner_core::pricing::document::fee::Prorate;
+use reckoner_core::pricing::order::Stage;
 use reckoner_terms::clauses::steps::Steps;
 use reckoner_terms::clauses::succession::{Term, limit};
 use reckoner_terms::contract::Clause;
@@ -50,7 +51,8 @@ impl<'a> Terms<'a> {
         let terms = self.succession(clause);
         let is_of_succession = |line: &&Line| matches!(&line.source, Source::Clause { clause, .. } if terms.iter().any(|term| term.clause.id == *clause));
         let lines = if terms.is_empty() { &[][..] } else { &draft.lines };
-        lines.iter().filter(is_of_succession).filter_map(|line| Some((line.item? as usize, line))).collect()
+        let of_clauses = lines.iter().filter(|line| line.stage != Stage::Reservations);
+        of_clauses.filter(is_of_succession).filter_map(|line| Some((line.item? as usize, line))).collect()
     }
 
     /// The items that a dated clause would apply to on other days of the cycle, and whether each lies before it.

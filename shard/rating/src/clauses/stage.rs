@@ -52,6 +52,9 @@ impl<'a> Terms<'a> {
         drafts: &mut Vec<Draft<'a>>,
         names: &mut ChargeNames,
     ) -> Result<(), FoldError> {
+        if stage == Stage::Reservations {
+            return self.apply_reservations(drafts);
+        }
         let mut clauses = self.contract.clauses_of(stage, self.cycle);
         if stage == Stage::UsageCommitment && self.input.rules.settles_floors_together {
             narrowest_first(&mut clauses);

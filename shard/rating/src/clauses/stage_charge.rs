@@ -108,7 +108,7 @@ impl<'a> Terms<'a> {
         };
         let spend = |item: usize| match fee.base {
             FeeBase::Net => Some(draft.net[item]),
-            FeeBase::List => self.sum(draft, item, |stage| stage == Stage::Usage),
+            FeeBase::List => self.sum(draft, item, |stage| matches!(stage, Stage::Usage | Stage::Reservations)),
         };
         let mut bases: BTreeMap<AccountId, BaseAmounts> = BTreeMap::new();
         bases.extend(owes_minimum.then(|| (self.bearer(fee.account.as_ref(), draft), BaseAmounts::default())));

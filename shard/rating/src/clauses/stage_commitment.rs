@@ -100,7 +100,7 @@ impl<'a> Terms<'a> {
         // Several commitments add up: none looks at what another one added.
         for own in paid.iter_mut() {
             let draft = &drafts[own.position.0];
-            own.current = draft.priced(&draft.lines[own.line as usize - 1])?;
+            own.current = draft.priced(&draft.lines[own.line as usize - 1])?.checked_sub(draft.covered(own.line).1)?;
         }
         for own in paid.chunk_by_mut(|one, other| one.position == other.position) {
             let costs: Vec<i128> = own.iter().map(|paid| paid.current.0).collect();

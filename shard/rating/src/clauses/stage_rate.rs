@@ -274,6 +274,7 @@ impl<'a> Terms<'a> {
                     });
                     ladders[ladder].entry(tier).or_default().push(paid.len());
                     let current = draft.current(line).ok_or_else(|| overflow(clause))?;
+                    let quantity = Quantity(quantity.0 - draft.covered(line.id).0.0);
                     let (position, left, rate) = ((*position, item), quantity.0, line.rate);
                     paid.push(PaidSlice { position, line: line.id, rate, quantity, current, left, parts: Vec::new() });
                 }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use reckoner_core::base::id::AccountId;
 use reckoner_core::base::money::{Money, Quantity, checked_sum};
 use reckoner_core::base::wide::{Rounding, multiply_divide};
-use reckoner_core::pricing::document::Bucket;
 use reckoner_terms::clauses::waiver::{Lot, Waiver};
 use reckoner_terms::contract::Clause;
 
@@ -13,7 +12,8 @@ use super::derived::{DerivedLine, derived, overflow};
 use crate::body::bill::Source;
 use crate::draft::{Draft, ItemIndex, Terms};
 use crate::input::FoldError;
-use crate::usage::attribute::{netted, prorata};
+use crate::usage::attribute::prorata;
+use crate::usage::buckets::by_bucket;
 use crate::usage::usage_stage::PricedSeries;
 
 /// A paid slice of a target.
@@ -139,7 +139,8 @@ impl Terms<'_> {
                 prices.resize(prices.len().max(class + 1), Default::default());
                 prices[class] = (prices[class].0.checked_add(current)?, prices[class].1.checked_add(quantity)?);
 
-                let units = quantity.0 - draft.waived.get(&line.id).copied().unwrap_or(0);
+                let waived = draft.waived.get(&line.id).copied().unwrap_or(0);
+                let units = quantity.0 - waived - draft.covered(line.id).0.0;
                 let own = (current, quantity);
                 slices.push(Slice { position, line: line.id, units, own, price: own, class });
             }
@@ -151,27 +152,14 @@ impl Terms<'_> {
 
     /// A slice's units by the minute of the cycle in which their bucket begins, in proportion to what was counted.
     fn lots(&self, draft: &Draft<'_>, slice: &Slice) -> Vec<(u32, i128)> {
-        self.by_bucket(&self.used[draft.items[slice.position.1]], slice.units)
+        match draft.reserved.as_ref().and_then(|reserved| reserved.uncovered(slice.line)) {
+            Some((minutes, left)) => minutes.into_iter().zip(prorata(slice.units, left)).collect(),
+            None => self.by_bucket(&self.used[draft.items[slice.position.1]], slice.units),
+        }
     }
 
-    /// Units of a series by the minute of the cycle in which their bucket begins.
-    fn by_bucket(&self, used: &PricedSeries<'_>, units: i128) -> Vec<(u32, i128)> {
-        let minutes = match self.catalogue.meter(used.measured.meter).bucket {
-            Bucket::Month => 0,
-            Bucket::Day => 24 * 60,
-            Bucket::Hour => 60,
-            Bucket::FiveMinutes => 5,
-        };
-        let counters = &self.counters[used.measured.counters.clone()];
-        let begins = |bucket: Option<u16>| u32::from(bucket.unwrap_or(0)) * minutes;
-        let values: Vec<i128> = counters.iter().map(|counter| counter.value).collect();
-        match values.iter().try_fold(0i128, |sum, value| sum.checked_add(*value)) {
-            Some(sum) if sum > 0 && values.len() > 1 => {
-                let parts = prorata(units, &netted(&values));
-                counters.iter().map(|counter| begins(counter.bucket)).zip(parts).collect()
-            }
-            _ => vec![(counters.first().map_or(0, |counter| begins(counter.bucket)), units)],
-        }
+    fn by_bucket(&self, series: &PricedSeries<'_>, units: i128) -> Vec<(u32, i128)> {
+        by_bucket((self.catalogue, self.counters), series, units, |_| true)
     }
 
     /// Takes the waived units off: of each payer the whole first, then its parts (docs/pricing/rules/rounding.md).

@@ -47,7 +47,8 @@ fn due(
     own: &ScheduledFee,
     entry: &Account,
 ) -> Option<Vec<FeePart>> {
-    let mut spans = contract.spans_in(subscription, entry, input.hierarchy, input.cycle);
+    let holder = subscription.holder(input.catalogue, input.hierarchy).unwrap_or(entry);
+    let mut spans = contract.spans_in(subscription, holder, input.hierarchy, input.cycle);
     if own.fee.period == FeePeriod::Once {
         spans.truncate(1);
     }

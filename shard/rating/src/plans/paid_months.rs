@@ -15,7 +15,7 @@ use reckoner_terms::changes::invoiced::plan_subscription;
 use reckoner_terms::contract::Contract;
 use reckoner_terms::subscriptions::subscription::{ScheduledFee, Subscription};
 
-/// The recurring fees of a contract that cost something.
+/// The recurring fees of a contract that cost something. The upfront fee of a reservation is one for its whole term.
 pub struct PaidFees<'a> {
     fees: Vec<(&'a Subscription, ScheduledFee)>,
     calendar: &'a Calendar,
@@ -34,7 +34,8 @@ impl<'a> PaidFees<'a> {
         let fees = contract.subscriptions.iter();
         let fees = fees.filter_map(|subscription| Some((subscription, subscription.fee(catalogue, calendar)?)));
         let is_paid = |scheduled: &ScheduledFee| {
-            scheduled.fee.period != FeePeriod::Once && !scheduled.fee.amount.is_zero() && !scheduled.quantity.is_zero()
+            let has_months = scheduled.fee.period != FeePeriod::Once || scheduled.schedule.term_end.is_some();
+            has_months && !scheduled.fee.amount.is_zero() && !scheduled.quantity.is_zero()
         };
         PaidFees { fees: fees.filter(|(_, scheduled)| is_paid(scheduled)).collect(), calendar }
     }
@@ -83,6 +84,8 @@ impl<'a> PaidFees<'a> {
             let is_new = start <= span.from && *paid_until < span.from;
             *paid_until = span.end().max(*paid_until);
             let from = match scheduled.fee.due {
+                _ if period == FeePeriod::Once && span.from < start => continue,
+                _ if period == FeePeriod::Once => span.from,
                 FeeDue::Advance if is_new => span.from,
                 FeeDue::Advance => anchor.next(period, span.from.max(start)),
                 FeeDue::Arrears => span.from.max(anchor.period(period, start).from),

@@ -175,7 +175,8 @@ impl<'c> Runs<'c> {
 }
 
 fn scheduled(own: &PlanFee, phase: &Phase<'_>) -> ScheduledFee {
-    let schedule = Schedule::anchored(phase.span, Span { from: phase.since, ..phase.span }, phase.anchor);
+    let mut schedule = Schedule::anchored(phase.span, Span { from: phase.since, ..phase.span }, phase.anchor);
+    schedule.term_end = phase.plan.reservation.as_ref().and_then(|_| phase.term_end());
     ScheduledFee { id: own.sku.clone(), fee: own.fee.clone(), quantity: own.quantity(phase.seats), schedule }
 }
 

@@ -17,7 +17,7 @@ use reckoner_core::pricing::document::pool::PoolPeriod;
 use reckoner_core::pricing::scope::Subject;
 use reckoner_terms::contract::{Clause, Contract};
 use reckoner_terms::document::Settle;
-use reckoner_terms::subscriptions::subscription::{SubscribedItem, Subscription};
+use reckoner_terms::subscriptions::subscription::{SubscribedItem, Subscriber, Subscription};
 use reckoner_terms::subscriptions::timeline::{Phase, PhaseStatus, timeline};
 
 use super::grants::{Grant, grants};
@@ -25,6 +25,7 @@ use super::lineage::Lineages;
 use super::plan_discounts::Discounts;
 use super::plan_fees::{fees, lowers_fees};
 use super::plan_months::PlanMonths;
+use crate::reservations::reservation::Reservation;
 use crate::v3;
 
 /// What the plans of a contract say about usage in one cycle.
@@ -39,6 +40,7 @@ pub struct PlanTerms {
     pub free_prices: Vec<PriceIndex>,
     /// A plan's price starts, restarts or ends within the cycle.
     pub(crate) changes_prices: bool,
+    pub(crate) reservations: Vec<Reservation>,
 }
 
 /// One subscription.
@@ -76,7 +78,7 @@ pub fn expand(
     let mut discounts = Vec::new();
 
     for (own, plan) in contract.plans() {
-        let Some(account) = hierarchy.account(own.who.account()) else { continue };
+        let Some(account) = own.holder(catalogue, hierarchy) else { continue };
         let mut phases = timeline(plan, &own.span, catalogue, calendar);
         // A change after the customer's end never happens, so it must not reprice the days before it.
         phases.retain(|phase| hierarchy.end_in(cycle).is_none_or(|end| phase.span.from < end));
@@ -87,6 +89,10 @@ pub fn expand(
 
         // Prices, allowances and discounts hold while the subscriber belongs to the customer.
         let (all_phases, active) = (phases, contract.spans_in(own, account, hierarchy, cycle));
+        if let Some(phase) = all_phases.first().filter(|phase| phase.plan.reservation.is_some()) {
+            terms.reservations.extend(Reservation::new(own, phase, &active, &period));
+            continue;
+        }
         let mut phases = in_force(&all_phases, &active, &period);
         own_discounts.add_days(&phases);
         for phase in phases.iter_mut().filter(|phase| phase.status == PhaseStatus::Trial) {
@@ -127,6 +133,9 @@ pub fn expand(
 impl PlanTerms {
     /// Gives the subscriptions of a customer with one account to another such customer.
     pub fn rename_subscriber(&mut self, customer: &AccountId) {
+        for reservation in &mut self.reservations {
+            reservation.owner = Subscriber::Account(customer.clone());
+        }
         if let Some((_, coverages)) = self.coverages.pop_first() {
             self.coverages.insert(customer.clone(), coverages);
         }

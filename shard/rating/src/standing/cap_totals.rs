@@ -129,7 +129,9 @@ fn item_sums(bill: &BillBody) -> Vec<ItemSums> {
         sums.is_usage |= kind == LineKind::Usage;
         sums.net += line.amount.0;
         match kind {
-            LineKind::Usage | LineKind::Discount | LineKind::Surcharge => sums.spend += line.amount.0,
+            LineKind::Usage | LineKind::Covered | LineKind::Discount | LineKind::Surcharge => {
+                sums.spend += line.amount.0
+            }
             LineKind::Credit | LineKind::Prepaid => sums.funded -= line.amount.0,
             _ => {}
         }

@@ -46,7 +46,9 @@ pub fn merge_accounts<'a>(
     let is_invoiced = |clause: &Clause| {
         input.contract.is_some_and(|contract| !contract.invoiced.of(clause.id.as_str(), input.cycle).is_empty())
     };
+    let mut plans = input.contract.into_iter().flat_map(|contract| contract.plans());
     let can_merge = input.catalogue.rounding.at == RoundingAt::Total
+        && !plans.any(|(_, plan)| input.catalogue.is_reservation(&plan.plan))
         && input.credited.0.is_empty()
         && input.settled.values().all(Option::is_none)
         && clauses(input).all(|clause| is_mergeable(clause) && !is_invoiced(clause));

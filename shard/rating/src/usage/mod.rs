@@ -3,6 +3,7 @@
 mod allowances;
 mod apply_tiers;
 pub mod attribute;
+pub(crate) mod buckets;
 pub(crate) mod charge_part;
 mod convert;
 mod day_order;

@@ -8,7 +8,7 @@ use reckoner_core::base::money::{Money, Quantity};
 use reckoner_core::base::time::Timestamp;
 use reckoner_core::pricing::catalogue::SkuIndex;
 use reckoner_rating::body::bill::BillBody;
-use reckoner_rating::fold::ExpandedTerms;
+use reckoner_rating::fold::{ExpandedTerms, FoldDetails};
 use reckoner_rating::fold_memory::FoldMemory;
 use reckoner_rating::input::{Counter, FoldError, FoldInput};
 use reckoner_rating::invoicing::difference::after;
@@ -234,7 +234,7 @@ impl<'a> Rater<'a> {
 
     /// A standing without the totals of its caps.
     pub(super) fn rate(&self, input: &FoldInput<'_>) -> Result<CycleStanding, FoldError> {
-        let (bills, grants_left) = self.terms().fold(input, &mut FoldMemory::default())?;
+        let (bills, FoldDetails { grants_left, .. }) = self.terms().fold(input, &mut FoldMemory::default())?;
         Ok(CycleStanding { wallets: Wallets::after(input, &bills), bills, grants_left, caps: Vec::new() })
     }
 

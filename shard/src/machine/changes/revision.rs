@@ -181,7 +181,10 @@ impl Reviser<'_> {
     /// The first cycle that the change applies to.
     pub fn first_cycle(&self) -> CycleId {
         match &self.change.request {
-            ChangeRequest::Subscription(request) => self.row.hierarchy.calendar.cycle_of(request.target().1),
+            ChangeRequest::Subscription(request) => {
+                let calendar = &self.row.hierarchy.calendar;
+                calendar.cycle_of(calendar.written(request.target().1))
+            }
             ChangeRequest::Grant(GrantRequest::Clause(grant)) => grant.effective.unwrap_or(self.change.cycle),
             ChangeRequest::Grant(_) | ChangeRequest::Agreement { .. } => self.change.cycle,
             ChangeRequest::EndGrant { .. } => self.row.cycles.open,
@@ -247,7 +250,8 @@ impl Reviser<'_> {
         catalogue: &Catalogue,
         revision: &mut Revision,
     ) -> Result<(), Refusal> {
-        let (calendar, (name, day)) = (&self.row.hierarchy.calendar, request.target());
+        let (calendar, (name, written)) = (&self.row.hierarchy.calendar, request.target());
+        let day = calendar.written(written);
         let (mut named, mut contract_end) = (Vec::<SubscriptionDocument>::new(), None);
         for (position, Draft { effective, before, after, .. }) in revision.drafts.iter_mut().enumerate() {
             // A subscription ends with its contract, unless the next one lists it.

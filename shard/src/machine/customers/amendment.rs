@@ -86,6 +86,10 @@ pub(in crate::machine) fn check_newer_fields(document: &ContractDocument, machin
     if document.subscriptions.iter().any(|new| new.by_plan_month) && !supports(machine, Feature::PlanMonths) {
         return Err(needs_upgrade());
     }
+    let has_version = document.subscriptions.iter().any(|subscription| subscription.version.is_some());
+    if (has_version || document.sharing.is_some()) && !supports(machine, Feature::Reservations) {
+        return Err(needs_upgrade());
+    }
     let has_daily_cap = document.caps.iter().any(|cap| cap.period == CapPeriod::Day);
     if (has_daily_cap || document.clauses.iter().any(ClauseDocument::has_wallet_terms))
         && !supports(machine, Feature::Wallets)
@@ -184,7 +188,7 @@ pub(super) fn check_plans(
             ));
         }
         let changes = plan.changes.iter().filter_map(|change| Some((change.from, change.plan.as_ref()?)));
-        for (day, name) in changes.chain([(own.span.from, &plan.plan)]) {
+        for (day, name) in changes.chain([(own.local_span(calendar).from, &plan.plan)]) {
             check_offered(name, calendar.cycle_of(day).max(effective), catalogue_of)?;
         }
     }

@@ -88,7 +88,9 @@ impl RootRow {
             for phase in timeline(plan, &span, catalogue, calendar).iter().filter(|phase| first <= phase.span.end()) {
                 let fees = phase.plan.fees.iter().filter(|_| phase.status == PhaseStatus::Active);
                 let renewals = fees.filter_map(|charge| renewal(&charge.fee, &phase.anchor));
-                times.extend(renewals.filter(|time| phase.span.from <= *time).chain([phase.span.end()]));
+                times.extend(
+                    renewals.filter(|time| phase.span.from <= *time).chain([phase.span.from, phase.span.end()]),
+                );
                 // Each cycle credits its own paused days.
                 let next_cycle = calendar.period(calendar.cycle_of(Timestamp(first.0 - 1))).until;
                 times.extend((phase.status == PhaseStatus::Paused).then_some(next_cycle));

@@ -111,6 +111,7 @@ impl SubscriptionDocument {
     /// A list with changes of its own replaces the known one, but never loses a cancellation without naming a status.
     fn inherit_changes(&mut self, known: &SubscriptionDocument) {
         self.to = self.to.or(known.to);
+        self.version = self.version.or(known.version.filter(|_| self.plan == known.plan));
         self.parent = self.parent.take().or_else(|| known.parent.clone());
         let mut rest = known.changes.iter();
         if self.changes.iter().all(|listed| rest.any(|change| change == listed)) {

@@ -3,14 +3,15 @@
 use reckoner_core::base::calendar::Calendar;
 use reckoner_core::base::id::AccountId;
 use reckoner_core::base::refusal::{Reason, Refusal};
-use reckoner_core::base::time::Timestamp;
+use reckoner_core::base::time::{DAY, Timestamp};
 use reckoner_core::pricing::catalogue::Catalogue;
 
 use super::request::SubscriptionRequest;
 use crate::document::SubscriptionStatus::{Cancelled, Reinstated};
 use crate::document::{ChangeDocument, SubscriptionDocument};
+use crate::subscriptions::compile_reservation::{FIXED_RESERVATION_HELP, fixed_reservation, is_whole_hour};
 use crate::subscriptions::subscription::{SubscribedItem, Subscription};
-use crate::subscriptions::timeline::{Phase, first_difference, timeline};
+use crate::subscriptions::timeline::{Phase, first_difference, first_version, timeline};
 
 /// From this many changes on one day, a change overwrites the previous one if it repeats all of its fields.
 const DAILY_CHANGES_KEPT: usize = 8;
@@ -52,7 +53,10 @@ impl<'c> SubscriptionEditor<'_, 'c> {
             let parent = new.parent.as_ref().map(|parent| self.running(parent, day)).transpose()?;
             let at_once = new.at_once || parent.is_some_and(|parent| parent.at_once);
             let parent = parent.map(|parent| parent.id.clone());
-            return self.start(&SubscriptionDocument { parent, at_once, ..new.clone() }, &named);
+            let versions = new.plan.as_ref().map_or(&[][..], |plan| self.catalogue.plan(plan));
+            let sold = first_version(versions, new.version, self.calendar.written(day), self.calendar);
+            let version = sold.filter(|plan| plan.reservation.is_some()).map(|plan| plan.effective);
+            return self.start(&SubscriptionDocument { parent, at_once, version, ..new.clone() }, &named);
         }
 
         let current = named.iter().rposition(|at| all[*at].from <= day).unwrap_or_default();
@@ -65,16 +69,26 @@ impl<'c> SubscriptionEditor<'_, 'c> {
             return Err(Refusal::new(Reason::NotFound, detail));
         };
         let parent = all.iter().find(|other| Some(&other.id) == all[at].parent.as_ref());
+        let is_reservation = all[at].plan.iter().any(|plan| self.catalogue.is_reservation(plan));
         if all[at].to.into_iter().chain(parent.map(|parent| self.end_of(parent))).any(|end| end < day) {
-            return Err(conflict(format!("subscription {name} ended before {}; start a new subscription", day.date())));
+            let help = if is_reservation {
+                "to postpone that, change its `to` in the contract"
+            } else {
+                "start a new subscription"
+            };
+            return Err(conflict(format!("subscription {name} ended before {}; {help}", day.date())));
         }
         let restart = named.get(current + 1).map(|next| all[*next].from);
         match request {
+            SubscriptionRequest::Change(..) if is_reservation => {
+                let detail = format!("{}; {FIXED_RESERVATION_HELP}", fixed_reservation(name));
+                return Err(Refusal::new(Reason::InvalidValue, detail));
+            }
             SubscriptionRequest::Change(_, change) => {
                 let at_period_end = change.at_period_end && self.would_skip_period(&all[at], change);
                 self.change(at, &ChangeDocument { at_period_end, ..change.clone() })
             }
-            _ => self.end(at, day)?,
+            _ => self.end(at, day, is_reservation)?,
         }
         match restart.filter(|restart| *restart < self.end_of(&self.subscriptions[at])) {
             Some(restart) => Err(conflict(format!(
@@ -141,17 +155,21 @@ impl<'c> SubscriptionEditor<'_, 'c> {
                     to: None,
                     changes: Vec::new(),
                     by_plan_month: new.by_plan_month,
+                    version: new.version,
                     ..known.clone()
                 };
             let is_cancelled = known.cancellation().is_some_and(|cancellation| cancellation.from <= new.from);
-            !is_cancelled && (is_same || known.to.is_none() && known.changes.contains(&reinstatement(new)))
+            let is_withdrawn = known.to == Some(known.from);
+            !is_cancelled
+                && !is_withdrawn
+                && (is_same || known.to.is_none() && known.changes.contains(&reinstatement(new)))
         };
         if let Some(at) = named.iter().rfind(is_repeated) {
             return Ok(*at);
         }
 
         let (known, end) = (&all[latest], self.end_of(&all[latest]));
-        if end <= new.from {
+        if end <= self.calendar.written(new.from) || known.to == Some(known.from) {
             let number = known.id.rsplit_once('~').and_then(|(_, number)| number.parse::<u16>().ok()).unwrap_or(1);
             let mut ids = (u32::from(number) + 1..).map(|number| format!("{}~{number}", new.id));
             let id = ids.find(|id| all.iter().all(|other| other.id != *id)).expect("the numbers do not end");
@@ -160,6 +178,13 @@ impl<'c> SubscriptionEditor<'_, 'c> {
 
         // The period is already paid for, so the subscription continues instead of being charged again.
         let is_ending = known.cancellation().map_or(known.to.is_some(), |cancellation| cancellation.from <= new.from);
+        let has_reservation = known.plan.iter().chain(&new.plan).any(|plan| self.catalogue.is_reservation(plan));
+        if has_reservation {
+            return Err(conflict(format!(
+                "customer '{}' already has subscription {}; reservations add up and replace no plan, so use another `id`",
+                self.root, new.id
+            )));
+        }
         if !is_ending || new.from < known.from {
             let phases = self.phases(known);
             let phase = phases.iter().rfind(|phase| phase.span.from <= new.from).or(phases.first());
@@ -213,9 +238,17 @@ impl<'c> SubscriptionEditor<'_, 'c> {
         }
     }
 
-    fn end(&mut self, at: usize, day: Timestamp) -> Result<(), Refusal> {
-        let subscription = &mut self.subscriptions[at];
-        if day <= subscription.from {
+    fn end(&mut self, at: usize, day: Timestamp, is_reservation: bool) -> Result<(), Refusal> {
+        let (subscription, calendar) = (&mut self.subscriptions[at], self.calendar);
+        let (unit, is_whole) =
+            if is_reservation { ("hour", is_whole_hour(day, calendar)) } else { ("day", day.0 % DAY == 0) };
+        if !is_whole {
+            let detail =
+                format!("subscription {} cannot end at {day}; use the start of the customer's {unit}", subscription.id);
+            return Err(Refusal::new(Reason::InvalidValue, detail));
+        }
+        let has_begun = calendar.written_hour(subscription.from) < calendar.written_hour(day);
+        if !has_begun && !is_reservation {
             let detail = format!(
                 "subscription {} starts on {} and must last at least one day; set `from` to a later day to end the \
                  subscription, then issue a credit note to cancel its charges",
@@ -224,7 +257,7 @@ impl<'c> SubscriptionEditor<'_, 'c> {
             );
             return Err(Refusal::new(Reason::InvalidValue, detail));
         }
-        subscription.to = Some(day);
+        subscription.to = Some(if has_begun { day } else { subscription.from });
         Ok(())
     }
 }

@@ -42,6 +42,14 @@ impl Compiler<'_> {
             let path = DocumentPath::top().key("bill_to").index(index);
             self.check_account(format_args!("bill_to"), ("payer", payer), hierarchy, &path);
         }
+        for account in document.sharing.iter().flat_map(|sharing| &sharing.off) {
+            self.check_account(
+                format_args!("sharing"),
+                ("off", account),
+                hierarchy,
+                &DocumentPath::top().key("sharing"),
+            );
+        }
         self.check_subscribers();
     }
 

@@ -105,6 +105,7 @@ impl Compiler<'_> {
                 entitlements: None,
                 clauses,
                 subscriptions: Vec::new(),
+                sharing: Default::default(),
                 agreements: super::agreement::Agreements::of(&self.document.agreements),
                 pro_forma: Vec::new(),
                 hash,

@@ -109,6 +109,7 @@ fn subscription_to_wire(subscription: SubscriptionDocument) -> wire::Subscriptio
         trial_until,
         changes,
         restarts,
+        version,
     } = subscription;
     let change = |ChangeDocument { from, plan, seats, status, settle, trial_until, at_period_end }| wire::Change {
         from: from.0,
@@ -137,6 +138,7 @@ fn subscription_to_wire(subscription: SubscriptionDocument) -> wire::Subscriptio
         trial_until: trial_until.map(|day| day.0),
         changes: changes.into_iter().map(change).collect(),
         restarts,
+        version: version.map(|day| day.0),
     }
 }
 
@@ -170,6 +172,7 @@ fn subscription_from_wire(message: wire::Subscription) -> Result<SubscriptionDoc
         trial_until: message.trial_until.map(Timestamp),
         changes: all(message.changes, change)?,
         restarts: message.restarts,
+        version: message.version.map(Timestamp),
     })
 }
 

@@ -63,6 +63,8 @@ pub(super) struct Subscription {
     pub restarts: Option<String>,
     #[prost(bool, tag = "17")]
     pub by_plan_month: bool,
+    #[prost(sfixed64, optional, tag = "18")]
+    pub version: Option<i64>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -151,6 +151,10 @@ fn as_contract(shared: SharedContractDocument, problems: &mut Problems) -> Contr
         let help = "remove the clause here; a customer's own contract can have it, and imported customers keep theirs";
         problems.error(&top.key("clauses").index(index), message, help);
     }
+    if shared.sharing.as_ref().is_some_and(|sharing| !sharing.off.is_empty()) {
+        let help = "set `sharing` in the contract of the customer that has these accounts";
+        problems.error(&top.key("sharing").key("off"), "a shared contract cannot name accounts", help);
+    }
     let mut contract = shared.template();
     contract.subscriptions.iter_mut().for_each(|own| own.from = shared.effective.start());
     let SharedContractDocument { effective, clauses, features, caps, .. } = shared;

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::document::clause::TaxDocument;
 use crate::document::tax::TaxRateDocument;
 use crate::document::{ANY_CUSTOMER, ClauseDocument, ContractDocument, SubscriptionDocument};
+use crate::subscriptions::sharing::SharingRules;
 
 /// The id of the clause that a catalogue's tax rates add to a contract.
 pub const TAX_RATES_CLAUSE: &str = "tax-rates";
@@ -47,6 +48,9 @@ pub struct SharedContractDocument {
     /// The limits that authorizations enforce on each customer. Each replaces a plan's cap with the same id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub caps: Vec<CapDocument>,
+    /// How each customer's accounts share their reservations, unless its own contract says so. Default: `open`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sharing: Option<SharingRules>,
 }
 
 /// A subscription that starts on a new customer's first day. Set exactly one of `plan`, `fee` and `sku`.

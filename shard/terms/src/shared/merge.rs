@@ -107,6 +107,7 @@ impl TermsSource<'_> {
             let mut shared = SharedContractDocument::read(terms, self.customer.as_str()).map_err(unreadable)?;
             used.overrides = self.basis.overrides.clone().filter(|_| document.extends.is_none());
             add_entitlements(&mut document, &mut shared);
+            document.sharing = document.sharing.or(shared.sharing.take());
             self.add_clauses(&mut document, shared, used.overrides.as_deref());
         }
         Ok(Some((if has_ended { self.taxes_of(document) } else { document }, used)))

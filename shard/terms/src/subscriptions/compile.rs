@@ -85,12 +85,9 @@ impl Compiler<'_> {
             }
         };
 
-        if let Some(to) = document.to.filter(|to| *to <= document.from) {
-            let message = format!(
-                "subscription {own} would never be active, because its start ({}) is not before its end ({to})",
-                document.from
-            );
-            self.problems.error(&path.key("to"), message, "set `to` to the day after the last active day");
+        // A reservation that ends with its start is withdrawn. Only the catalogue tells which plan is one.
+        if document.plan.is_none() || document.to != Some(document.from) {
+            self.check_start_before_end(document, path);
         }
 
         // The subscription takes a plan, a quantity of a fee or one SKU.
@@ -130,6 +127,16 @@ impl Compiler<'_> {
         }
         let span = Span { from: document.from, to: document.to };
         Some(Subscription { id: id?, who: who?, what: what?, span, at_once })
+    }
+
+    pub(super) fn check_start_before_end(&mut self, document: &SubscriptionDocument, path: &DocumentPath) {
+        if let Some(to) = document.to.filter(|to| *to <= document.from) {
+            let message = format!(
+                "subscription {} would never be active, because its start ({}) is not before its end ({to})",
+                document.id, document.from
+            );
+            self.problems.error(&path.key("to"), message, "set `to` to the day after the last active day");
+        }
     }
 
     fn subscribed_fee(

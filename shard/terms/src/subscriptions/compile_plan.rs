@@ -43,8 +43,22 @@ impl Compiler<'_> {
             let message = format!("subscription {id} sets a quantity for a plan, but only a fee can have a quantity");
             self.problems.error(&path.key("quantity"), message, "use `seats` instead of `quantity`");
         }
-        for (field, day) in [("from", Some(own.from)), ("to", own.to), ("trial_until", own.trial_until)] {
-            day.into_iter().for_each(|day| self.check_day(id, day, &path.key(field)));
+        // Only the catalogue tells whether the plan follows days or hours.
+        match self.catalogue.map(|catalogue| catalogue.is_reservation(plan)) {
+            Some(true) => self.check_reservation(own, path),
+            Some(false) => {
+                if own.version.is_some() {
+                    let message = format!("subscription {id} sets `version`, which only a reservation can have");
+                    self.problems.error(&path.key("version"), message, "remove the field");
+                }
+                if own.to == Some(own.from) {
+                    self.check_start_before_end(own, path);
+                }
+                for (field, day) in [("from", Some(own.from)), ("to", own.to), ("trial_until", own.trial_until)] {
+                    day.into_iter().for_each(|day| self.check_day(id, day, &path.key(field)));
+                }
+            }
+            None => (),
         }
         self.check_plan(id, plan, own.from, path);
         let changes_max = CHANGES_MAX + usize::from(own.cancellation().is_some());
@@ -71,6 +85,7 @@ impl Compiler<'_> {
         let seats = self.seats(own.seats.as_deref(), path).unwrap_or(Quantity::ONE);
         let subscription = PlanSubscription {
             plan: plan.into(),
+            version: own.version,
             seats,
             trial_until: own.trial_until,
             changes,
@@ -80,6 +95,7 @@ impl Compiler<'_> {
         };
         // An add-on's scheduled changes must not keep its parent from ending, so they are checked without it.
         self.check_course(own, &subscription, &path.key("changes"));
+        self.check_reserved_term(own, &subscription, path);
         let parent = own.parent.as_ref().and_then(|parent| self.parent(id, parent, &path.key("parent")));
         PlanSubscription { parent: parent.map(Box::new), ..subscription }
     }
@@ -90,6 +106,9 @@ impl Compiler<'_> {
         let (fault, help) = match all.iter().find(|other| other.id == parent && other.plan.is_some()) {
             None => ("is not a plan subscription of this contract".to_owned(), "list it too, or correct the id"),
             Some(found) if found.parent.is_some() => ("is itself an add-on".to_owned(), "name the main subscription"),
+            Some(found) if found.plan.iter().any(|plan| self.is_reservation(plan)) => {
+                ("is a reservation".to_owned(), "start the subscription without `parent`")
+            }
             Some(_) if add_ons > ADD_ONS_MAX => {
                 (format!("has more than {ADD_ONS_MAX} add-ons"), "start the subscription without `parent`")
             }
@@ -136,6 +155,10 @@ impl Compiler<'_> {
             );
         }
         own.plan.iter().for_each(|plan| self.check_plan(id, plan, own.from, path));
+        if let Some(plan) = own.plan.as_ref().filter(|plan| self.is_reservation(plan)) {
+            let message = format!("subscription {id} cannot switch to plan {plan}, because that is a reservation");
+            self.problems.error(&path.key("plan"), message, "start a subscription with another `id`");
+        }
 
         let (switches, cancels) =
             (own.plan.is_some() || own.seats.is_some(), own.status == Some(SubscriptionStatus::Cancelled));
@@ -217,6 +240,7 @@ impl Compiler<'_> {
             );
             return self.problems.error(&path.key("plan"), message, help);
         };
+        let day = self.hierarchy.map_or(day, |hierarchy| hierarchy.calendar.written(day));
         if day < first.effective && self.entries.root.as_str() != crate::document::ANY_CUSTOMER {
             let (day, first) = (day.date(), first.effective.date());
             let message =

@@ -61,17 +61,26 @@ impl<'c> SubscriptionHistory<'c> {
         catalogue: &'c Catalogue,
     ) -> Option<Self> {
         let (plan, account, calendar) = (subscription.plan()?, subscription.who.account(), &hierarchy.calendar);
-        let membership = hierarchy.account(account).and_then(|account| account.periods()?.last().copied());
+        let membership =
+            subscription.holder(catalogue, hierarchy).and_then(|account| account.periods()?.last().copied());
         let leaves =
             membership.filter(|period| period.until < Timestamp::END).map(|period| calendar.local(period.until));
         let ends =
             [until.map(|cycle| calendar.start(cycle)), hierarchy.ends_on, leaves.map(day_of), subscription.span.to];
-        let span = Span { to: ends.into_iter().flatten().min(), ..subscription.span };
+        let span =
+            Span { to: ends.into_iter().flatten().min_by_key(|end| calendar.written(*end)), ..subscription.span };
+        // A reservation counts on every day of which it has an hour.
+        let whole_days = |mut phase: Phase<'c>| {
+            phase.span =
+                Span { from: day_of(phase.span.from), to: phase.span.to.map(|to| day_of(Timestamp(to.0 + DAY - 1))) };
+            phase.trial_end = day_of(phase.trial_end);
+            phase
+        };
         Some(SubscriptionHistory {
             id: subscription.id.clone(),
             name: subscription.name().into(),
-            start: span.from,
-            phases: timeline(plan, &span, catalogue, calendar),
+            start: day_of(calendar.written(span.from)),
+            phases: timeline(plan, &span, catalogue, calendar).into_iter().map(whole_days).collect(),
             account: account.clone(),
             parent: plan.parent.as_ref().map(|parent| parent.name().into()),
             initial: (plan.plan.clone(), plan.seats),
@@ -206,9 +215,9 @@ pub fn day_of(time: Timestamp) -> Timestamp {
     Timestamp(time.0.div_euclid(DAY) * DAY)
 }
 
-/// A plan that is paid for once and grants its units once has nothing to renew.
+/// A reservation has nothing to renew, and neither has a plan that is paid for once and grants its units once.
 fn is_pack(plan: &Plan) -> bool {
     let mut periods =
         plan.fees.iter().map(|fee| fee.fee.period).chain(plan.allowances.iter().map(|units| units.period));
-    !plan.fees.is_empty() && periods.all(|period| period == FeePeriod::Once)
+    plan.reservation.is_some() || !plan.fees.is_empty() && periods.all(|period| period == FeePeriod::Once)
 }

@@ -1,8 +1,10 @@
 //! Subscriptions to plans and fees: their compilation, timeline and status.
 
 pub(crate) mod compile;
-pub(crate) mod compile_plan;
+mod compile_plan;
+pub(crate) mod compile_reservation;
 pub mod history;
 pub mod plan_months;
+pub mod sharing;
 pub mod subscription;
 pub mod timeline;

@@ -2,6 +2,7 @@
 //! How they are read lives in `compile.rs`, what a fee comes to in `pricing/fee.rs`; the lines are made in
 //! `shard/rating/src/plans/fees.rs`.
 
+use reckoner_core::account::tree::{Account, Hierarchy};
 use reckoner_core::base::calendar::Calendar;
 use reckoner_core::base::id::{AccountId, ClauseId, GroupName, SkuId};
 use reckoner_core::base::money::Quantity;
@@ -69,6 +70,8 @@ pub struct ScheduledFee {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlanSubscription {
     pub plan: Box<str>,
+    /// The `effective` date of the version that was sold.
+    pub version: Option<Timestamp>,
     pub seats: Quantity,
     pub trial_until: Option<Timestamp>,
     /// One a day at most, oldest first.
@@ -117,6 +120,35 @@ impl Subscription {
     /// The id that calls and lists use.
     pub fn name(&self) -> &str {
         self.plan().and_then(|plan| plan.restarts.as_deref()).unwrap_or(self.id.as_str())
+    }
+
+    /// Whether it is a subscription to a plan with a reservation, or a fee of one.
+    pub fn is_reservation(&self, catalogue: &Catalogue) -> bool {
+        match &self.what {
+            SubscribedItem::Plan(plan) => catalogue.is_reservation(&plan.plan),
+            SubscribedItem::PlanFee(fee) => {
+                fee.id.as_str().split_once('/').is_some_and(|(plan, _)| catalogue.is_reservation(plan))
+            }
+            SubscribedItem::Fee(..) | SubscribedItem::Sku(_) | SubscribedItem::PlanPrice(_) => false,
+        }
+    }
+
+    /// The account that must belong to the customer while it runs. A reservation stays if its owner leaves.
+    pub fn holder<'h>(&self, catalogue: &Catalogue, hierarchy: &'h Hierarchy) -> Option<&'h Account> {
+        let subscriber = hierarchy.account(self.who.account())?;
+        match subscriber.periods().is_some() && self.is_reservation(catalogue) {
+            true => hierarchy.account(&hierarchy.root),
+            false => Some(subscriber),
+        }
+    }
+
+    /// Its span in the customer's local time.
+    pub fn local_span(&self, calendar: &Calendar) -> Span {
+        match self.what {
+            SubscribedItem::Fee(..) | SubscribedItem::Sku(_) => self.span.written(calendar),
+            SubscribedItem::Plan(_) => self.span.written_hours(calendar),
+            SubscribedItem::PlanFee(_) | SubscribedItem::PlanPrice(_) => self.span,
+        }
     }
 
     pub(crate) fn plan(&self) -> Option<&PlanSubscription> {

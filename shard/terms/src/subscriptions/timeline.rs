@@ -1,6 +1,6 @@
 //! The course of a subscription to a plan: which version and how many seats it has when, and how each change was
 //! settled (docs/pricing/rules/plans.md). It follows from the contract and the catalogue alone. All times are local
-//! days.
+//! days, or the hours of a reservation.
 
 use ethnum::I256;
 use reckoner_core::base::calendar::Calendar;
@@ -34,6 +34,11 @@ pub struct Phase<'c> {
 }
 
 impl Phase<'_> {
+    /// The end of the plan's fixed term, at the time of day at which that began.
+    pub fn term_end(&self) -> Option<Timestamp> {
+        self.plan.months.map(|months| Timestamp(months_after(self.joined, months).0 + self.joined.0.rem_euclid(DAY)))
+    }
+
     /// A plan's term and its discounts count from its first paid day, which moves too unless it is before `day`.
     fn move_trial_end(&mut self, day: Timestamp, until: Timestamp) {
         self.trial_end = until;
@@ -64,13 +69,14 @@ impl PhaseStatus {
 }
 
 /// The phases of a subscription, each beginning where the one before ends. There are none where the catalogue lacks
-/// its first plan, or where it ends on its first day.
+/// its first plan, or where it ends on its first day. The `span` is that of its document.
 pub fn timeline<'c>(
     own: &PlanSubscription,
     span: &Span,
     catalogue: &'c Catalogue,
     calendar: &Calendar,
 ) -> Vec<Phase<'c>> {
+    let span = &span.written_hours(calendar);
     let Some(mut walk) = Walk::begin(own, span, catalogue, calendar) else { return Vec::new() };
     let (mut phases, mut changes) = (Vec::<Phase<'c>>::new(), own.changes.iter().peekable());
     let parent_end = own.parent.as_ref().and_then(|parent| {
@@ -152,8 +158,9 @@ struct Walk<'w, 'c> {
 impl<'w, 'c> Walk<'w, 'c> {
     fn begin(own: &PlanSubscription, span: &Span, catalogue: &'c Catalogue, calendar: &'w Calendar) -> Option<Self> {
         let (first_day, versions) = (span.from, catalogue.plan(&own.plan));
-        let plan = version_on(versions, first_day, calendar)?;
-        let trial_end = own.trial_until.unwrap_or(days_after(first_day, plan.trial_days)).max(first_day);
+        let plan = first_version(versions, own.version, first_day, calendar)?;
+        let trial_end = own.trial_until.filter(|_| plan.reservation.is_none());
+        let trial_end = trial_end.unwrap_or(days_after(first_day, plan.trial_days)).max(first_day);
         let now = Phase {
             span: Span { from: first_day, to: None },
             plan,
@@ -285,8 +292,7 @@ impl<'w, 'c> Walk<'w, 'c> {
     }
 
     fn end(&self) -> Timestamp {
-        let term = self.now.plan.months.map_or(NEVER, |months| months_after(self.now.joined, months));
-        self.cancelled.min(term)
+        self.cancelled.min(self.now.term_end().unwrap_or(NEVER))
     }
 
     /// The next day on which something happens without a change.
@@ -299,6 +305,17 @@ impl<'w, 'c> Walk<'w, 'c> {
         let waiting = (!self.waiting.is_empty()).then(|| self.next_period(tomorrow));
         versions.chain(waiting).chain(Some(self.now.trial_end).filter(|end| *end > day)).min().unwrap_or(NEVER)
     }
+}
+
+/// The version with which a subscription starts on a day, unless it was `sold` under that of another date.
+pub fn first_version<'c>(
+    versions: &'c [Plan],
+    sold: Option<Timestamp>,
+    day: Timestamp,
+    calendar: &Calendar,
+) -> Option<&'c Plan> {
+    let sold = sold.and_then(|effective| versions.iter().find(|plan| plan.effective == effective));
+    sold.or_else(|| version_on(versions, day, calendar))
 }
 
 /// The version for whoever comes to a plan on a day. The first stands in before its time.

@@ -149,7 +149,7 @@ fn complete_plan(plan: &mut PlanDocument, keys: &Keys<'_>, previous: Option<&Pla
     let mut kept = Vec::new();
     if let Some(previous) = previous {
         keep!(kept, keys, "", plan, previous, [anchor, trial_days, trial, notice_days, months, fees, allowances]);
-        keep!(kept, keys, "", plan, previous, [prices, discounts, features, caps]);
+        keep!(kept, keys, "", plan, previous, [prices, discounts, features, caps, reservation]);
     }
     complete_limits(&mut plan.prices, keys, previous.map_or(&[], |previous| &previous.prices), &mut kept);
 

@@ -126,7 +126,7 @@ fn amend(contract: &mut ContractDocument, keys: &Keys<'_>, previous: &ContractDo
     // The shard adds grants and plan subscriptions itself.
     let previous = previous.clone().without_amendments();
     keep!(kept, keys, "", contract, previous, [name, extends, until, stages, credit_order, clauses]);
-    keep!(kept, keys, "", contract, previous, [subscriptions, agreements, pro_forma, bill_to, features, caps]);
+    keep!(kept, keys, "", contract, previous, [subscriptions, agreements, pro_forma, bill_to, features, caps, sharing]);
     notes.add_kept(&subject, &kept);
     if keys.omits("starts") {
         contract.starts = previous.starts.or(Some(previous.effective).filter(|first| *first < contract.effective));
@@ -150,7 +150,7 @@ fn renew(contract: &mut ContractDocument, keys: &Keys<'_>, ended: &ContractDocum
     if ended.until == Some(first) {
         previous.clauses.retain(|clause| clause.heading().until.is_none_or(|until| first < until.after()));
         keep!(kept, keys, "", contract, previous, [name, stages, credit_order, clauses, agreements, pro_forma]);
-        keep!(kept, keys, "", contract, previous, [features, caps]);
+        keep!(kept, keys, "", contract, previous, [features, caps, sharing]);
         if let Some(subscription) = running(ended, first).find(|_| keys.omits("subscriptions")) {
             notes.missing.insert(format!(
                 "{subject} is renewed without `subscriptions`, but subscription {} ends with the previous version; list \

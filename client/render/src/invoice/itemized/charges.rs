@@ -222,7 +222,10 @@ fn describe(invoice: &Invoice, line: &Line, originals: &Originals<'_>, periods: 
                 (LineKind::Prepaid, _) => invoice.word("Prepaid").to_owned(),
                 (_, share) => share.map(|share| format!("{} %", share.percent())).unwrap_or_default(),
             };
-            let name = text.to_string();
+            let name = match line.kind() {
+                LineKind::Covered => format!("{} {clause}", invoice.word("covered by")),
+                _ => text.to_string(),
+            };
             return Charge { position: line.id, name, details, is_adjustment: true, ..Charge::default() };
         }
         _ if invoice.buys_prepayment(line) => charge.details = invoice.word("Prepayment").to_owned(),

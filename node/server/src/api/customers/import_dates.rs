@@ -56,6 +56,7 @@ impl DateReader {
         }
         let phases = |calendar: &Calendar| {
             let plan = PlanSubscription {
+                version: None,
                 plan: row.plan.as_str().into(),
                 seats: Quantity::ZERO,
                 trial_until,

@@ -8,10 +8,11 @@ use reckoner_cluster::replica::billing::{self, FoldScope, Source};
 use reckoner_cluster::routing::books;
 use reckoner_cluster::routing::context::Context;
 use reckoner_core::account::tree::Hierarchy;
+use reckoner_core::base::calendar::Calendar;
 use reckoner_core::base::id::AccountId;
 use reckoner_core::base::money::Money;
 use reckoner_core::base::refusal::{Reason, Refusal};
-use reckoner_core::base::time::{CycleId, Timestamp};
+use reckoner_core::base::time::{CycleId, DAY, HOUR, Timestamp};
 use reckoner_core::pricing::catalogue::Catalogue;
 use reckoner_ledger::action::PayerAction;
 use reckoner_ledger::day::Day;
@@ -136,11 +137,25 @@ async fn prepare(
     }
     let (hierarchy, cycles) = (view.hierarchy(root)?, view.cycles(root)?);
     let today = today(context, &hierarchy);
-    let day = day_in("from", &wanted.from)?.unwrap_or(today);
-    let (mut request, cycle) = (request_in(wanted, day)?, hierarchy.calendar.cycle_of(day));
+    let catalogue = newest_catalogue(context, &view, &hierarchy).await?;
+    let is_reservation = match wanted.action.as_str() {
+        "start" => catalogue.is_reservation(&wanted.plan),
+        "end" => {
+            let known = view.root(root)?.row().subscriptions(&catalogue, today);
+            known.iter().any(|summary| *summary.id == *wanted.id && catalogue.is_reservation(&summary.plan))
+        }
+        _ => false,
+    };
+    let calendar = &hierarchy.calendar;
+    let this_hour = Timestamp(calendar.local(caller::now(context)).0.div_euclid(HOUR) * HOUR);
+    let (from, now) = match is_reservation {
+        true => (hour_in(&wanted.from, calendar)?.unwrap_or_else(|| calendar.to_written(this_hour)), this_hour),
+        false => (day_in("from", &wanted.from)?.unwrap_or(today), today),
+    };
+    let day = calendar.written_hour(from);
+    let (mut request, cycle) = (request_in(wanted, from)?, calendar.cycle_of(day));
 
     // A day far ahead is priced from the newest cycle that counts.
-    let catalogue = newest_catalogue(context, &view, &hierarchy).await?;
     let counting = cycles.counting(view.stamp).last().unwrap_or(cycles.open);
     let source = billing::source(context, &view, root, cycle.clamp(cycles.open, counting), FoldScope::Quote).await?;
     if let (SubscriptionRequest::Start(new), None) = (&mut request, wanted.at_once) {
@@ -165,10 +180,10 @@ async fn prepare(
         let preview = preview.map_err(|error| ApiError::invalid(error.to_string()))?;
         let Quote { due, estimates, currency, .. } = preview;
         let is_at_once = proposal.contract().plans().any(|(own, _)| own.id.as_str() == id && own.at_once);
-        if is_paid_first && !(is_at_once && day == today) {
+        if is_paid_first && !(is_at_once && day == now) {
             return Err(ApiError::invalid(
                 "`after_payment` can be used only if the subscription has `at_once` set (its fees are billed \
-                 immediately) and the change takes effect today",
+                 immediately) and the change takes effect now",
             ));
         }
         let late = (is_over && is_at_once)
@@ -182,7 +197,7 @@ async fn prepare(
         let reply = SubscriptionReply {
             usage_due: preview.usage_due.map(|amount| amount.digits(currency)),
             verdict: "planned".to_owned(),
-            effective: proposal.effective().map(|day| day.date().to_string()).unwrap_or_default(),
+            effective: proposal.effective().map(|day| day_or_hour(day, &hierarchy.calendar)).unwrap_or_default(),
             due: due.digits(currency),
             currency: currency.to_string(),
             cycle: cycle.to_string(),
@@ -261,7 +276,7 @@ fn phases(
             let to = phase.span.to.into_iter().chain(end).min();
             let timing = match to {
                 Some(to) if to <= today => "past",
-                _ if today < phase.span.from => "future",
+                _ if today < Day::of(phase.span.from).start() => "future",
                 _ => "current",
             };
             SubscriptionPhase {
@@ -271,8 +286,8 @@ fn phases(
                 version: phase.plan.effective.date().to_string(),
                 seats: phase.seats.to_string(),
                 status: phase.status.name().to_owned(),
-                from: phase.span.from.date().to_string(),
-                to: to.map(|to| to.date().to_string()).unwrap_or_default(),
+                from: day_or_hour(phase.span.from, &hierarchy.calendar),
+                to: to.map(|to| day_or_hour(to, &hierarchy.calendar)).unwrap_or_default(),
                 timing: timing.to_owned(),
             }
         })
@@ -347,6 +362,17 @@ fn request_in(wanted: &WireRequest, day: Timestamp) -> Result<SubscriptionReques
 
 fn day_in(name: &str, text: &str) -> Result<Option<Timestamp>, ApiError> {
     field(name, if text.len() > 10 { "a time" } else { text }, "a date such as 2026-09-11")
+}
+
+/// The start or the end of a reservation, as a document has it.
+fn hour_in(text: &str, calendar: &Calendar) -> Result<Option<Timestamp>, ApiError> {
+    let time = field("from", text, "a date, or the start of an hour such as 2026-09-11T18:00:00Z")?;
+    Ok(time.map(|time| if text.len() > 10 { calendar.to_written(calendar.local(time)) } else { time }))
+}
+
+/// A local midnight as a date, and any other local time as its instant.
+fn day_or_hour(time: Timestamp, calendar: &Calendar) -> String {
+    if time.0 % DAY == 0 { time.date().to_string() } else { calendar.instant(time).to_string() }
 }
 
 /// What a field says; `None` where it is empty.

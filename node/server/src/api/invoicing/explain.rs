@@ -10,7 +10,7 @@ use reckoner_core::base::id::AccountId;
 use reckoner_core::base::refusal::{Reason, Refusal};
 use reckoner_core::base::time::CycleId;
 use reckoner_core::pricing::shared_terms::SharedTerms;
-use reckoner_rating::body::bill::{BillBody, Line, Source};
+use reckoner_rating::body::bill::{BillBody, Line, LineKind, Source};
 use reckoner_rating::body::explain;
 use reckoner_rating::invoicing::kind::Kind;
 use reckoner_runtime::error::ApiError;
@@ -148,6 +148,10 @@ async fn entries(
                 named.insert(("fee", fee.to_string()), ());
                 named.insert(("subscription", subscription.to_string()), ());
             }
+            Source::Clause { clause, text, .. } if line.kind() == LineKind::Covered => {
+                named.insert(("reservation", text.to_string()), ());
+                named.insert(("subscription", clause.to_string()), ());
+            }
             Source::Clause { clause, .. } => {
                 named.insert(("clause", clause.to_string()), ());
             }
@@ -202,7 +206,7 @@ async fn entries(
             "price" => entry(&catalogue.1, &["prices", "pools", "skus"], &id).map(|json| (json, &catalogue.0)),
             "fee" => entry(&catalogue.1, &["fees"], &id).map(|json| (json, &catalogue.0)),
             _ => {
-                let lists = ["clauses", "subscriptions"];
+                let lists = [if kind == "clause" { "clauses" } else { "subscriptions" }, "subscriptions"];
                 contract.as_ref().and_then(|(out, document)| {
                     // The fees of a plan are numbered behind the id of their subscription.
                     let numbered = || entry(document, &["subscriptions"], id.rsplit_once('/')?.0);
@@ -239,7 +243,7 @@ fn entry(document: &Value, lists: &[&str], id: &str) -> Option<String> {
 
 /// A part of a plan, `pro/base`, as each version has it that may have begun by the end of a cycle.
 fn of_plan(catalogue: &Value, kind: &str, id: &str, cycle: CycleId) -> Option<String> {
-    let (name, id) = id.split_once('/')?;
+    let (name, id) = if kind == "reservation" { (id, "") } else { id.split_once('/')? };
     let lists: &[&str] = match kind {
         "price" => &["prices", "allowances"],
         "fee" => &["fees"],
@@ -252,7 +256,8 @@ fn of_plan(catalogue: &Value, kind: &str, id: &str, cycle: CycleId) -> Option<St
         let own = |list: &&str| {
             Some(((*list).to_owned(), plan[list].as_array()?.iter().find(|own| own["id"] == id)?.clone()))
         };
-        let parts: serde_json::Map<String, Value> = lists.iter().filter_map(own).collect();
+        let mut parts: serde_json::Map<String, Value> = lists.iter().filter_map(own).collect();
+        parts.extend((kind == "reservation").then(|| (kind.to_owned(), plan[kind].clone())));
         (!parts.is_empty()).then(|| Some((plan["effective"].as_str()?.get(..10)?.to_owned(), Value::Object(parts))))?
     });
     Some(parts.collect::<serde_json::Map<_, _>>())

@@ -9,6 +9,7 @@ mod effect_totals;
 mod open_invoices;
 mod producer_history;
 pub mod receivables;
+pub mod reservations;
 mod revenue;
 pub mod service;
 pub(super) mod slots;

@@ -112,6 +112,10 @@ impl Compiler<'_> {
             plan.trial = own.trial.as_ref().and_then(|trial| self.trial(&plan, trial, &path.key("trial"), lists));
             plan.services = self.plan_services(&plan, &path, lists);
             let versions = plans.entry(own.name.as_str().into()).or_default();
+            if versions.first().is_some_and(|other| other.reservation.is_some() != plan.reservation.is_some()) {
+                let message = format!("only some versions of plan {} have a `reservation`", plan.name);
+                self.problems.error(&path, message, "give the reservation a plan with another name");
+            }
             match versions.binary_search_by_key(&plan.effective, |version| version.effective) {
                 Err(at) => versions.insert(at, plan),
                 Ok(_) => {
@@ -204,7 +208,7 @@ impl Compiler<'_> {
         lists: &mut Lists<'_>,
     ) -> Option<Plan> {
         let name = self.read(PriceId::new(&plan.name), &path.key("name"))?;
-        let (mut fees, mut allowances, mut discounts) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut fees, mut allowances, mut discounts) = (Vec::<PlanFee>::new(), Vec::new(), Vec::new());
         for (index, own) in plan.fees.iter().enumerate().take(PLAN_PARTS_MAX) {
             fees.extend(self.plan_fee(&name, own, &path.key("fees").index(index), lists).unwrap_or_default());
         }
@@ -213,6 +217,10 @@ impl Compiler<'_> {
         }
         for (index, own) in plan.discounts.iter().enumerate().take(PLAN_PARTS_MAX) {
             discounts.extend(self.discount(&name, own, &path.key("discounts").index(index)));
+        }
+        for charge in fees.iter_mut().filter(|charge| plan.reservation.is_some() && charge.fee.period == FeePeriod::Day)
+        {
+            charge.fee.prorate = Prorate::Time;
         }
         let recurring = fees.iter().map(|own: &PlanFee| own.fee.period).filter(|period| *period != FeePeriod::Once);
         Some(Plan {
@@ -227,6 +235,7 @@ impl Compiler<'_> {
             fees,
             allowances,
             entitlements: self.entitlements(plan, &skus, path, lists),
+            reservation: self.reservation(plan, path, lists),
             skus,
             discounts,
             services: Vec::new(),

@@ -7,6 +7,7 @@ use super::price::PriceDocument;
 use crate::base::id::CatalogueName;
 use crate::base::time::Timestamp;
 use crate::pricing::entitlements::document::{CapDocument, Features};
+use crate::pricing::reservation::document::ReservationDocument;
 
 /// The document type. Always `Plan`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +75,10 @@ pub struct PlanDocument {
     /// The limits that authorizations enforce on each subscriber's usage charges.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub caps: Vec<CapDocument>,
+    /// Makes the plan reserved capacity or a savings plan. Such a plan can have only `months` and per-seat `fees` with
+    /// `period: once` or `period: day`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reservation: Option<ReservationDocument>,
 }
 
 /// The terms for usage during a plan's trial. For the SKUs that they cover, they replace the plan's allowances.

@@ -41,6 +41,15 @@ impl Scope {
             let index = MeterIndex(index as u32);
             catalogue.skus_of(index).iter().map(move |sku| (meter, catalogue.sku(*sku)))
         });
+        self.among(pairs, work)
+    }
+
+    /// The pairs of a meter and its SKU whose usage can be in this scope.
+    pub fn among<'c>(
+        &self,
+        pairs: impl Iterator<Item = (&'c Meter, &'c Sku)>,
+        work: &Work,
+    ) -> impl Iterator<Item = (&'c Meter, &'c Sku)> {
         pairs.take_while(|_| work.steps(MATCH_STEPS)).filter(|(meter, sku)| self.can_match(meter, sku, work))
     }
 }

@@ -106,7 +106,7 @@ enum Scenario {
         #[arg(short = 'o', long, value_enum, default_value = "table")]
         output: Form,
     },
-    /// Time and memory of a bill by its size, up to a million series under 400 clauses, and under hourly pools
+    /// Time and memory of a bill by its size, up to a million series under 400 clauses, hourly pools and reservations
     Fold {
         /// Linked accounts, each with a hundred series
         #[arg(long, value_delimiter = ',', default_value = "10,100,1000,10000")]
@@ -116,6 +116,10 @@ enum Scenario {
         #[arg(long, default_value_t = 10_000)]
         #[arg(value_parser = clap::value_parser!(u32).range(..=20_000))]
         hourly: u32,
+        /// Accounts with a hundred series of 720 hours each, under 100 reservations; 0 for none
+        #[arg(long, default_value_t = 100)]
+        #[arg(value_parser = clap::value_parser!(u32).range(..=200))]
+        reserved: u32,
         #[arg(short = 'o', long, value_enum, default_value = "table")]
         output: Form,
     },
@@ -270,8 +274,8 @@ async fn start() -> Result<()> {
             }
             Ok(())
         }
-        Scenario::Fold { accounts, hourly, output } => {
-            let runs = folds::run(&accounts, hourly)?;
+        Scenario::Fold { accounts, hourly, reserved, output } => {
+            let runs = folds::run(&accounts, hourly, reserved)?;
             match output {
                 Form::Table => report::fold_table(&runs),
                 Form::Json => {

@@ -1,10 +1,9 @@
 """Minimums and commitments with their defaults, written as files. Each use is 100 units, and a call costs 3.00."""
 
 import csv
-import subprocess
 from decimal import Decimal
 
-import tools
+import focus
 from price_list import PriceListTest, catalogue, customer
 
 SUPPORT = {"id": "support", "mechanism": "percent_fee", "percent": "10", "minimum": "40"}
@@ -89,16 +88,9 @@ class FloorsTest(PriceListTest):
                 costs[row["BillingAccountId"]][1] += Decimal(row["EffectiveCost"])
         self.assertEqual(costs, {name: [1200, 1200] for name in scenarios})
         for cycle in ["2025-04", "2026-03"]:
-            self.validate(self.shop.folder / cycle)
+            focus.validate(self.shop.folder / cycle)
 
     def focus_rows(self, cycle):
         self.shop.run(f"export focus --cycle {cycle} --out {cycle}", (0, 2))
         with (self.shop.folder / cycle / "cost_and_usage.csv").open() as file:
             return list(csv.DictReader(file))
-
-    def validate(self, folder):
-        commands = [["validate", "--dataset", path.stem.replace("_", "-"), path] for path in folder.glob("*.csv")]
-        for command in [["validate-bundle", "--directory", folder], *commands]:
-            program = tools.program("focus-toolkit")
-            done = subprocess.run([program, *command], check=False, capture_output=True, text=True)
-            self.assertEqual(done.returncode, 0, done.stdout + done.stderr)

@@ -1,5 +1,6 @@
 //! Claim: the time and memory of a bill grow with its series and clauses, and no faster: from 1,000 series to 1,000,000
-//! under 400 clauses, and where pools begin anew each hour. Only the fold is measured, without a cluster.
+//! under 400 clauses, where pools begin anew each hour, and under reservations. Only the fold is measured, without a
+//! cluster.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -27,22 +28,41 @@ const CLAUSES: u32 = 400;
 /// Hours of which each series of an hourly pool has a counter.
 const HOURS: u16 = 720;
 
-/// Folds hierarchies of each size, the smallest first, then one under hourly pools.
-pub fn run(accounts: &[u32], hourly_accounts: u32) -> Result<Vec<FoldRun>> {
+/// Each has a plan of its own. Together they can cover about half of the usage.
+const RESERVATIONS: u32 = 100;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Terms {
+    Monthly,
+    HourlyPools,
+    Reservations,
+}
+
+/// Folds hierarchies of each size, the smallest first, then one under hourly pools and one under reservations.
+pub fn run(accounts: &[u32], hourly_accounts: u32, reserved_accounts: u32) -> Result<Vec<FoldRun>> {
     let mut runs = Vec::new();
     for accounts in accounts {
-        runs.push(measure(*accounts, METERS, false)?);
+        runs.push(measure(*accounts, METERS, Terms::Monthly)?);
     }
     if hourly_accounts > 0 {
-        runs.push(measure(hourly_accounts, 1, true)?);
+        runs.push(measure(hourly_accounts, 1, Terms::HourlyPools)?);
+    }
+    if reserved_accounts > 0 {
+        runs.push(measure(reserved_accounts, METERS, Terms::Reservations)?);
     }
     Ok(runs)
 }
 
-fn measure(accounts: u32, meters: u32, hourly: bool) -> Result<FoldRun> {
+fn measure(accounts: u32, meters: u32, terms: Terms) -> Result<FoldRun> {
+    let (mut catalogue, mut contract) = (catalogue(meters, terms), contract(meters));
+    if terms == Terms::Reservations {
+        let reservations = (0..RESERVATIONS).map(|number| reservation(number, accounts));
+        let (plans, subscriptions): (Vec<Value>, Vec<Value>) = reservations.unzip();
+        (catalogue["plans"], contract["subscriptions"]) = (plans.into(), subscriptions.into());
+    }
     let said = |problems: Vec<Problem>| anyhow!("{problems:?}");
-    let catalogue = Catalogue::compile(&serde_json::from_value(catalogue(meters, hourly))?).map_err(said)?;
-    let contract = Contract::compile(&serde_json::from_value(contract(meters))?, Some(&catalogue)).map_err(said)?;
+    let catalogue = Catalogue::compile(&serde_json::from_value(catalogue)?).map_err(said)?;
+    let contract = Contract::compile(&serde_json::from_value(contract)?, Some(&catalogue)).map_err(said)?;
     let hierarchy = Hierarchy::create(&serde_json::from_value(hierarchy(accounts))?);
 
     // Every account uses every meter, with one counter for the month or for each hour.
@@ -58,12 +78,18 @@ fn measure(accounts: u32, meters: u32, hourly: bool) -> Result<FoldRun> {
         let meter = catalogue
             .meter_of(&own.service, &own.usage_type, "", "", &own.attributes)
             .map_err(|why| anyhow!("{why}"))?;
-        let buckets: Vec<Option<u16>> = if hourly { (0..HOURS).map(Some).collect() } else { vec![None] };
+        let buckets: Vec<Option<u16>> =
+            if terms != Terms::Monthly { (0..HOURS).map(Some).collect() } else { vec![None] };
+        let counted = counters.len();
         counters.extend(buckets.into_iter().map(|bucket| Counter {
             series: own,
             meter,
             bucket,
-            value: 1_000,
+            value: if terms == Terms::Reservations {
+                varying(counted + usize::from(bucket.unwrap_or(0)))
+            } else {
+                1_000
+            },
             records: 1,
             observations: &[],
             days: &[],
@@ -123,8 +149,31 @@ fn usage_type(meter: u32) -> String {
     format!("units-{meter:02}")
 }
 
-fn catalogue(meters: u32, hourly: bool) -> Value {
-    let (bucket, period) = if hourly { ("hour", "hour") } else { ("month", "cycle") };
+/// From 0.5 to 1.5 units, in thousandths.
+fn varying(counter: usize) -> i128 {
+    500 + (counter * 7_919 % 1_001) as i128
+}
+
+/// A plan and its subscription. Half are capacity for ten SKUs, and half are savings plans for all of them.
+fn reservation(number: u32, accounts: u32) -> (Value, Value) {
+    let (name, is_spend) = (format!("reservation-{number}"), number % 2 == 1);
+    let skus = (0..METERS).filter(|meter| is_spend || meter % 10 == number / 2 % 10);
+    let rate = |meter: u32| if is_spend { format!("0.0{}", 20 + (meter + number) % 15) } else { "1".to_owned() };
+    let covers = Vec::from_iter(skus.map(|meter| json!({"sku": usage_type(meter), "rate": rate(meter)})));
+    let (category, per_hour) = if is_spend { ("spend", "0.0125") } else { ("usage", "0.5") };
+    let plan = json!({
+        "kind": "Plan", "name": name, "catalogue": "fold", "effective": "2024-09-01", "months": 12,
+        "fees": [{"id": "recurring", "amount": "0.30", "period": "day", "per_seat": true}],
+        "reservation": {"category": category, "per_hour": per_hour, "covers": covers},
+    });
+    let (owner, seats) = (account_name(number % accounts), accounts.to_string());
+    (plan, json!({"id": name, "plan": name, "account": owner, "seats": seats, "from": "2024-09-01"}))
+}
+
+fn catalogue(meters: u32, terms: Terms) -> Value {
+    let hourly = terms == Terms::HourlyPools;
+    let (bucket, period) =
+        (if terms == Terms::Monthly { "month" } else { "hour" }, if hourly { "hour" } else { "cycle" });
     // One slice a series, so that a million of them stay within the lines of a bill.
     let first = if hourly { "100" } else { "1000000000" };
     let meter = |meter| json!({"id": usage_type(meter), "service": "service", "usage_type": usage_type(meter), "scale": 3, "bucket": bucket});

@@ -9,5 +9,6 @@ mod holdings;
 mod papers;
 mod plain_writer;
 mod plan_years;
+mod reservations;
 mod reversals;
 mod totals;

@@ -26,6 +26,8 @@ pub struct Deal {
     /// The first is the plan that the customer subscribes to.
     pub plans: Vec<Value>,
     pub subscription: Option<Value>,
+    /// A further plan, which covers `jobs`, and the subscription to it.
+    pub reservation: Option<[Value; 2]>,
     pub clauses: Vec<Value>,
     pub usage: Vec<Usage>,
     /// Its cycles start this many days after the first of the month, and all its dates move with them.
@@ -52,12 +54,15 @@ impl Deal {
         let (shared, negotiated): (Vec<_>, Vec<_>) = self.clauses.iter().partition(|clause| {
             self.is_shared && is_of(clause, &["percent", "fixed_discount", "percent_fee", "fee", "custom_line", "tax"])
         });
+        let with_reserved = |others: &[Value], part: usize| {
+            Vec::from_iter(others.iter().chain(self.reservation.iter().map(|pair| &pair[part])).cloned())
+        };
         let shared = json!({
             "kind": "SharedContract", "name": "standard", "catalogue": "app", "effective": cycle(START), "clauses": shared,
         });
         let catalogue = read(&self.delayed(&json!({
             "kind": "Catalogue", "name": "app", "currency": "USD", "effective": cycle(START),
-            "meters": meters, "skus": skus, "prices": self.prices, "plans": self.plans, "shared": [shared],
+            "meters": meters, "skus": skus, "prices": self.prices, "plans": with_reserved(&self.plans, 0), "shared": [shared],
         })))?;
         let payers = &["acme", "lab"][..1 + usize::from(self.has_two_payers)];
         let hierarchy = read(&json!({
@@ -70,7 +75,7 @@ impl Deal {
             Vec::from_iter(lots.map(|lot| json!({ "id": lot["id"], "prepayment": lot["id"], "amount": "300" })));
         let contract = read(&self.delayed(&json!({
             "kind": "Contract", "customer": "acme", "effective": cycle(START), "until": cycle(START + MONTHS.months()),
-            "clauses": negotiated, "subscriptions": self.subscription.as_slice(), "grants": { "top_ups": top_ups },
+            "clauses": negotiated, "subscriptions": with_reserved(self.subscription.as_slice(), 1), "grants": { "top_ups": top_ups },
             "extends": self.is_shared.then_some("standard"),
         })))?;
 
@@ -110,6 +115,7 @@ impl Deal {
         let kind = match (has("prorate"), has("records")) {
             (true, _) => json!({ "aggregation": "time_weighted", "level": { "carry": true } }),
             (_, true) => json!({ "keep_records": true }),
+            _ if id == "jobs" && self.reservation.is_some() => json!({ "bucket": "hour" }),
             _ => json!({}),
         };
         merged(&kind, json!({ "id": id, "service": id, "usage_type": id }))
@@ -215,6 +221,9 @@ impl Deal {
 
     /// Leaves out the terms that look at only a share of a period's total (BILLING.md).
     pub fn without_shares(mut self) -> Deal {
+        if !is_by_unit(&self.prices[1]) || self.prices[1]["free_units"].is_string() {
+            self.reservation = None;
+        }
         let is_by_account = |clause: &Value| {
             clause["sharing"] == false
                 || clause["per"] == "account"
@@ -257,8 +266,6 @@ impl Deal {
 
     /// Whether each call costs the same.
     fn has_unit_price(&self) -> bool {
-        let keys = ["minimum", "maximum", "round_units", "per_record", "records"];
-        let is_by_unit = |price: &Value| price["model"] == "per_unit" && keys.iter().all(|key| price[key].is_null());
         self.calls_prices().all(is_by_unit)
     }
 
@@ -300,7 +307,8 @@ impl Deal {
 
 impl fmt::Display for Deal {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut documents = self.prices.iter().chain(&self.plans).chain(&self.subscription).chain(&self.clauses);
+        let plans = self.plans.iter().chain(&self.subscription).chain(self.reservation.iter().flatten());
+        let mut documents = self.prices.iter().chain(plans).chain(&self.clauses);
         documents.try_for_each(|document| writeln!(out, "  {document}"))?;
         writeln!(out, "  delay {}, two payers {}, shared {}", self.delay, self.has_two_payers, self.is_shared)?;
         self.usage
@@ -322,6 +330,11 @@ fn read<D: DeserializeOwned>(value: &Value) -> Result<D, String> {
 
 pub fn is_of(clause: &Value, mechanisms: &[&str]) -> bool {
     mechanisms.iter().any(|mechanism| clause["mechanism"] == *mechanism)
+}
+
+fn is_by_unit(price: &Value) -> bool {
+    let keys = ["minimum", "maximum", "round_units", "per_record", "records"];
+    price["model"] == "per_unit" && keys.iter().all(|key| price[key].is_null())
 }
 
 fn is_tiered_rate(clause: &Value) -> bool {

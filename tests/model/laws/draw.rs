@@ -55,7 +55,26 @@ pub fn deal(rng: &mut SmallRng) -> Deal {
         clauses.extend(wallet(rng));
     }
     let (delay, has_two_payers, is_shared) = (*one(rng, &[0, 0, 10, 24]), chance(rng, 25), chance(rng, 25));
-    Deal { prices, plans, subscription, clauses, usage, delay, has_two_payers, is_shared }
+    let can_be_covered = ["records", "prorate", "payout"].iter().all(|key| prices[1][key].is_null());
+    let reservation = (can_be_covered && chance(rng, 50)).then(|| reservation(rng));
+    Deal { prices, plans, subscription, reservation, clauses, usage, delay, has_two_payers, is_shared }
+}
+
+/// A plan for up to 600 jobs an hour, whose rate is below every price, and the subscription to it.
+fn reservation(rng: &mut SmallRng) -> [Value; 2] {
+    let upfront = json!({ "id": "upfront", "amount": "30", "period": "once", "per_seat": true });
+    let daily = json!({ "id": "daily", "amount": "0.48", "period": "day", "per_seat": true });
+    let (category, covers) = (one(rng, &["usage", "spend"]), json!([{ "sku": "jobs", "rate": "0.001" }]));
+    let plan = json!({
+        "kind": "Plan", "name": "reserved", "catalogue": "app", "effective": START, "months": one(rng, &[2, 12]),
+        "fees": ([vec![daily], some(rng, upfront)].concat()),
+        "reservation": { "category": category, "per_hour": "0.2", "covers": covers },
+    });
+    let subscription = json!({
+        "id": "reserved", "plan": "reserved", "account": one(rng, &["acme", "lab"]), "seats": one(rng, &["1", "3"]),
+        "from": START + one(rng, &[0, 9]).days(), "to": START + MONTHS.months(),
+    });
+    [plan, subscription]
 }
 
 /// A wallet as top-ups leave it. Each lot has one top-up.

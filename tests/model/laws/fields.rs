@@ -36,7 +36,7 @@ fn every_field_is_drawn() {
         let mut documents =
             Vec::from_iter(twins.iter().flat_map(|twin| &twin.clauses).map(|clause| ("clauses", clause)));
         documents.extend(deal.prices.iter().map(|price| ("prices", price)));
-        for plan in &deal.plans {
+        for plan in deal.plans.iter().chain(deal.reservation.iter().map(|[plan, _]| plan)) {
             documents.push(("plan", plan));
             documents.extend(lists.iter().flat_map(|(name, _)| list(plan, name).iter().map(|entry| (*name, entry))));
         }

@@ -201,3 +201,8 @@ fn every_cent_of_a_wallet_is_accounted_for() {
 fn reservations_are_billed_reported_and_amortised() {
     run("test_reservations");
 }
+
+#[test]
+fn a_bill_explains_its_change_and_its_savings() {
+    run("test_analysis");
+}

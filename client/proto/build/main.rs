@@ -5,7 +5,7 @@ mod services;
 
 use std::path::PathBuf;
 
-const FILES: [&str; 35] = [
+const FILES: [&str; 36] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -41,6 +41,7 @@ const FILES: [&str; 35] = [
     "accounting.proto",
     "commitments.proto",
     "reservations.proto",
+    "analysis.proto",
 ];
 
 /// The requests whose calls clients of release 0.3.0 also make under a path with the suffix `V2`.

@@ -49,6 +49,9 @@ as_json! {
         marketplace_spend marketplace_cap counted remaining forecast forecast_carried_out forecast_shortfall
         monthly_needed remaining_years;
     CommitmentFailure: customer problem;
+    CurrencyVariance: currency before after difference parts;
+    VariancePart: cause subject amount;
+    Saving: kind id amount currency;
     ReservationSummary: id plan account category seats from to budget used utilisation covered coverage amortised_cost
         saving;
     RevenueReport: currencies unreadable_bills;

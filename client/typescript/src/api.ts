@@ -796,6 +796,10 @@ export interface OverviewRow {
   problem: string;
   /** The customer's legal name. Empty if it has none. */
   name: string;
+  /** Decimal cost of the cycle's usage before all clauses. Set only in a summary with `by_service`. */
+  usage?: Decimal;
+  /** The same for the previous cycle. */
+  previous_usage?: string;
 }
 
 /** A page of payer totals for a billing cycle. */
@@ -1156,7 +1160,10 @@ export interface CurrencySummary {
   services: Array<ServiceSummary>;
   /** The payers with the highest totals, highest first. */
   largest: Array<OverviewRow>;
-  /** The payers whose totals differ most from the previous cycle, largest difference first. */
+  /**
+   * The payers whose totals differ most from the previous cycle, largest difference first. With `by_service`, a
+   * difference in `usage` counts too, since a prepayment or a minimum can hide it.
+   */
   changes: Array<OverviewRow>;
 }
 
@@ -3419,6 +3426,66 @@ export interface ListReservationsReply {
   saving: string;
   /** The token for the next page, if the request had `page_size`. Empty on the last page. */
   next_page_token?: string;
+}
+
+/** One part of the difference between two billing cycles. */
+export interface VariancePart {
+  /**
+   * For a product: `quantity`, `price`, `new`, `ended` or `proration_credit`. For a clause or a reservation: the
+   * kind of its bill lines, such as `discount`, `credit`, `covered` or `tax`. Otherwise `credit_note`,
+   * `exchange_rate` or `rounding`.
+   */
+  cause: string;
+  /** The ID of the SKU, fee, clause or subscription. Empty for the last three causes. */
+  subject: string;
+  /** The amount by which it raises the total. */
+  amount: string;
+}
+
+/** The difference between two billing cycles in one currency. */
+export interface CurrencyVariance {
+  /** The currency, as an ISO 4217 code. */
+  currency: string;
+  /** The total of the cycle `against`, including its corrections and credit notes. */
+  before: string;
+  /** The total of `cycle`. */
+  after: string;
+  /** `after` minus `before`. */
+  difference: string;
+  /** The parts of the difference, by cause and then largest first. */
+  parts: Array<VariancePart>;
+}
+
+/** The difference between two billing cycles. */
+export interface VarianceReply {
+  /** The billing cycle that is explained. */
+  cycle: string;
+  /** The billing cycle that it is compared with. */
+  against: string;
+  /** One entry for each currency in which either cycle has a bill. */
+  currencies: Array<CurrencyVariance>;
+}
+
+/** The amount that one clause or reservation has saved. */
+export interface Saving {
+  /** `reservation`, `discount` or `credit`. Private rates, waivers and maximums count as discounts. */
+  kind: string;
+  /** The ID of the clause or subscription. */
+  id: string;
+  /** The amount saved. That of a reservation is its covered cost minus its amortised cost, and can be negative. */
+  amount: string;
+  /** The currency, as an ISO 4217 code. */
+  currency: string;
+}
+
+/** A customer's savings over a period. */
+export interface SavingsReply {
+  /** The first billing cycle that was read. */
+  from: string;
+  /** The last billing cycle that was read. */
+  until: string;
+  /** The savings, sorted by currency, kind and ID. */
+  savings: Array<Saving>;
 }
 
 /** The decision on an authorization. */
@@ -5930,5 +5997,38 @@ export class Api {
   /** Iterates over the `reservations` of all pages of `reservationsList`. */
   iterReservationsList(customer: string | number, options: Omit<NonNullable<Parameters<Api["reservationsList"]>[1]>, "page_token"> = {}): AsyncGenerator<ListReservationsReply["reservations"][number]> {
     return paginate((page_token) => this.reservationsList(customer, { ...options, page_token }), (page) => page.reservations);
+  }
+
+  /**
+   * Splits the difference between two billing cycles into its causes. The parts add up exactly to the difference.
+   * Roles: reader, billing, auditor, customer.
+   */
+  async analysisVariance(customer: string | number, options: {
+    /** The billing cycle to explain, such as `2026-06`. Defaults to the current cycle. */
+    cycle?: string;
+    /** The billing cycle to compare it with. Defaults to the cycle before. */
+    against?: string;
+    /** Includes only this payer's bills. Defaults to all payers. */
+    payer?: string;
+  } = {}): Promise<VarianceReply> {
+    return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/variance`, query: options });
+  }
+
+  /**
+   * Adds up the amounts that each discount, credit and reservation has saved a customer, before tax. Roles:
+   * reader, billing, auditor, customer.
+   */
+  async analysisSavings(customer: string | number, options: {
+    /**
+     * The first billing cycle, such as `2026-01`. Defaults to the customer's first. A period has at most 120
+     * cycles.
+     */
+    from?: string;
+    /** The last billing cycle, inclusive. Defaults to the current cycle. */
+    until?: string;
+    /** Includes only this payer's bills. Defaults to all payers. */
+    payer?: string;
+  } = {}): Promise<SavingsReply> {
+    return this.#call({ verb: "GET", path: path`/v1/customers/${customer}/savings`, query: options });
   }
 }

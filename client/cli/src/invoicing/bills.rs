@@ -15,7 +15,7 @@ pub use super::bill_row::BillRow;
 use super::bill_table::{By, Envelope, headline, show_bill};
 use super::payer::check_payer;
 use super::summary::{SummaryRow, show_summaries, summary};
-use super::{close, invoice, on_demand, unpriced, verify};
+use super::{analysis, close, invoice, on_demand, unpriced, verify};
 use crate::output::{Out, count, shell_word};
 use crate::{Exit, Globals};
 
@@ -42,6 +42,10 @@ pub enum BillsCommand {
     List(ListArguments),
     /// Explain a bill or one of its lines by tracing it to prices, contract clauses and usage counters
     Explain(ExplainArguments),
+    /// Split the difference between two billing cycles into quantity, price, new and ended products, and clauses
+    Variance(analysis::VarianceArguments),
+    /// Show the amount that each discount, credit and reservation has saved a customer
+    Savings(analysis::SavingsArguments),
     /// Write a bill as an invoice, in a single HTML or PDF file
     Print(invoice::PrintArguments),
     /// Export a billing cycle's bills, with the usage and prices they were computed from, to one file that 'bills
@@ -142,6 +146,8 @@ pub async fn run(command: BillsCommand, globals: &Globals, out: &Out) -> Result<
         BillsCommand::Show(arguments) => show(&arguments, &client().await?, out).await,
         BillsCommand::List(arguments) => list(&arguments, &client().await?, out).await,
         BillsCommand::Explain(arguments) => explain_bill(&arguments, &client().await?, out).await,
+        BillsCommand::Variance(arguments) => analysis::variance(arguments, &client().await?, out).await,
+        BillsCommand::Savings(arguments) => analysis::savings(arguments, &client().await?, out).await,
         BillsCommand::Print(arguments) => invoice::run(&arguments, &client().await?, out).await,
         BillsCommand::Export(arguments) => verify::export(&arguments, &client().await?, out).await,
         BillsCommand::Verify(arguments) => verify::verify(&arguments, out),

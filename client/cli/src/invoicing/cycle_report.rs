@@ -115,12 +115,20 @@ fn show_services(cycle: CycleId, summary: &CycleSummary, out: &Out) {
 }
 
 fn show_payers<'r>(cycle: CycleId, title: &str, rows: impl Iterator<Item = &'r OverviewRow>, out: &Out) {
-    let row = |own: &OverviewRow| {
-        let [previous, total, change] = compared(&own.currency, &own.previous, [&own.billed, &own.unbilled]);
-        vec![own.customer.clone(), own.payer.clone(), own.currency.clone(), total, previous, change]
+    let rows = Vec::from_iter(rows);
+    let row = |payer: &&OverviewRow| {
+        let [previous, total, change] = compared(&payer.currency, &payer.previous, [&payer.billed, &payer.unbilled]);
+        let usage = payer.usage.as_ref().zip(payer.previous_usage.as_ref()).map(|(usage, previous)| {
+            let [_, usage, change] = compared(&payer.currency, previous, [usage, "0"]);
+            [usage, change]
+        });
+        let cells = [payer.customer.clone(), payer.payer.clone(), payer.currency.clone(), total, previous, change];
+        cells.into_iter().chain(usage.into_iter().flatten()).collect()
     };
-    let header = ["customer", "payer", "currency", &cycle.to_string(), &cycle.previous().to_string(), "change"];
-    table(out, title, (&header, 3), rows.map(row));
+    let (this, previous) = (cycle.to_string(), cycle.previous().to_string());
+    let header = ["customer", "payer", "currency", &this, &previous, "change", "usage", "change"];
+    let columns = if rows.iter().any(|payer| payer.usage.is_some()) { 8 } else { 6 };
+    table(out, title, (&header[..columns], 3), rows.iter().map(row));
 }
 
 /// The largest changes, unpriced usage and failures.
@@ -168,11 +176,15 @@ fn customers(number: u64) -> String {
 /// With the keys that the HTTP API has.
 fn to_json(cycle: CycleId, summary: &CycleSummary) -> Value {
     let row = |own: &OverviewRow| {
-        json!({
+        let mut row = json!({
             "customer": own.customer, "payer": own.payer, "currency": own.currency, "state": own.state,
             "billed": own.billed, "unbilled": own.unbilled, "previous": own.previous, "bill": own.bill,
             "unpriced_records": own.unpriced_records, "problem": own.problem,
-        })
+        });
+        if let Some((usage, previous)) = own.usage.as_ref().zip(own.previous_usage.as_ref()) {
+            (row["usage"], row["previous_usage"]) = (json!(usage), json!(previous));
+        }
+        row
     };
     let rows = |rows: &[OverviewRow]| Value::from_iter(rows.iter().map(row));
     let currency = |own: &CurrencySummary| {

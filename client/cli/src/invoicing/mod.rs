@@ -1,6 +1,7 @@
 //! Commands that close cycles, and show, verify, export and simulate bills.
 
 pub mod against;
+mod analysis;
 mod bill_row;
 pub mod bill_table;
 pub mod bills;

@@ -529,6 +529,8 @@ class OverviewRow:
     unpriced_records: int
     problem: str
     name: str
+    usage: Decimal | None = None
+    previous_usage: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2333,6 +2335,54 @@ class ListReservationsReply:
 
 
 @dataclass(frozen=True, kw_only=True)
+class VariancePart:
+    """One part of the difference between two billing cycles."""
+
+    cause: str
+    subject: str
+    amount: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class CurrencyVariance:
+    """The difference between two billing cycles in one currency."""
+
+    currency: str
+    before: str
+    after: str
+    difference: str
+    parts: list[VariancePart]
+
+
+@dataclass(frozen=True, kw_only=True)
+class VarianceReply:
+    """The difference between two billing cycles."""
+
+    cycle: str
+    against: str
+    currencies: list[CurrencyVariance]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Saving:
+    """The amount that one clause or reservation has saved."""
+
+    kind: str
+    id: str
+    amount: str
+    currency: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class SavingsReply:
+    """A customer's savings over a period."""
+
+    from_: str
+    until: str
+    savings: list[Saving]
+
+
+@dataclass(frozen=True, kw_only=True)
 class AuthorizeReply:
     """The decision on an authorization."""
 
@@ -3210,3 +3260,13 @@ class Api:
     def iter_reservations_list(self, customer: str | int, *, cycle: str | None = None, page_size: int | None = None) -> Iterator[ReservationSummary]:
         """Iterates over the `reservations` of all pages of `reservations_list`."""
         return paginate(lambda token: self.reservations_list(customer, cycle=cycle, page_size=page_size, page_token=token), "reservations")
+
+    def analysis_variance(self, customer: str | int, *, cycle: str | None = None, against: str | None = None, payer: str | None = None) -> VarianceReply:
+        """Splits the difference between two billing cycles into its causes. The parts add up exactly to the difference.
+        Roles: reader, billing, auditor, customer."""
+        return decode(VarianceReply, self._call("GET", "/v1/customers/{customer}/variance", {"customer": customer}, {"cycle": cycle, "against": against, "payer": payer}))
+
+    def analysis_savings(self, customer: str | int, *, from_: str | None = None, until: str | None = None, payer: str | None = None) -> SavingsReply:
+        """Adds up the amounts that each discount, credit and reservation has saved a customer, before tax. Roles:
+        reader, billing, auditor, customer."""
+        return decode(SavingsReply, self._call("GET", "/v1/customers/{customer}/savings", {"customer": customer}, {"from": from_, "until": until, "payer": payer}))

@@ -16,3 +16,11 @@ calls! {
     /// The utilisation, coverage, amortised cost and saving of a customer's reservations in one cycle.
     list_reservations = LIST(ListReservationsRequest) -> ListReservationsReply at customer;
 }
+
+calls! {
+    analysis:
+    /// Splits the difference between two billing cycles into its causes.
+    variance = VARIANCE(VarianceRequest) -> VarianceReply at customer;
+    /// The amounts that a customer's discounts, credits and reservations have saved it.
+    savings = SAVINGS(SavingsRequest) -> SavingsReply at customer;
+}

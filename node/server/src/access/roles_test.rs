@@ -36,7 +36,7 @@ const TABLE: [(&str, Confinement, &str); 68] = [
     ("PRBOAG", Open, "Cluster.Routes"),
     ("PRBOAGC", Open, "Access.WhoAmI"),
     ("RBAC", ByCustomer, "Bills.Estimate Bills.Show Bills.List Bills.Explain Bills.GetUsage Bills.QueryUsage"),
-    ("RBAC", ByCustomer, "Records.List Commitments.List Reservations.List"),
+    ("RBAC", ByCustomer, "Records.List Commitments.List Reservations.List Analysis.Variance Analysis.Savings"),
     ("RBAC", ByCustomer, "Bills.Allowance Bills.ListSubscriptions Bills.Print Bills.Parties Authorizations.Totals"),
     ("RBA", ByCustomer, "Documents.ListAccounts Documents.ShowDocuments Profiles.Show Payments.ShowSettlement"),
     ("RBA", Open, "Documents.ShowAccount Bills.Overview Bills.Export Reports.BillsPart Profiles.Search"),

@@ -162,6 +162,7 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter, A
         rpc::offboarding::service(offboarding::OffboardingService(context.clone())),
         rpc::migration::service(migration::MigrationService(context.clone())),
         rpc::reports::service(reports::service::ReportsService(context.clone())),
+        rpc::analysis::service(reports::analysis::AnalysisService(context.clone())),
         rpc::reservations::service(reports::reservations::ReservationsService(context.clone())),
         rpc::payments::service(payments::PaymentsService(context.clone())),
         rpc::collection::service(collection::CollectionService(context.clone())),

@@ -1,6 +1,7 @@
 //! Reports over all customers. Each node computes the parts for the slots that it has, and one node joins them.
 
 mod ageing;
+pub mod analysis;
 mod bills_part;
 pub mod commitments;
 mod dry_run;

@@ -40,6 +40,8 @@ struct PayerTotals {
     currency: Currency,
     amounts: Amounts,
     services: ServiceAmounts,
+    /// The usage lines of the cycle and of the one before. Read only with the services.
+    usage: [i128; 2],
     /// The bill of the close, or else the latest that is no credit note.
     bill: Option<(Kind, u64)>,
     unpriced_records: u64,
@@ -105,10 +107,16 @@ impl CustomerTotals {
         for line in body.lines.iter().filter(|line| line.kind() != LineKind::Rounding) {
             *sums.entry(body.item(line).map_or("", |item| &item.series.service)).or_default() += line.amount.0;
         }
-        let (services, mut rest) = (&mut self.payer((&body.payer, body.currency)).services, body.payable.0);
+        let converted = |sum: i128| {
+            body.exchange.as_ref().map_or(sum, |exchange| exchange.converted(Money(sum)).unwrap_or_default().0)
+        };
+        let PayerTotals { services, usage, .. } = self.payer((&body.payer, body.currency));
+        let usage_lines = body.lines.iter().filter(|line| line.kind() == LineKind::Usage);
+        usage[side] += converted(usage_lines.map(|line| line.amount.0).sum());
+
+        let mut rest = body.payable.0;
         for (service, sum) in sums {
-            let converted = body.exchange.as_ref().map_or(Some(Money(sum)), |own| own.converted(Money(sum)));
-            let sum = converted.unwrap_or_default().0;
+            let sum = converted(sum);
             services.entry(service.to_owned()).or_default()[side] += sum;
             rest -= sum;
         }
@@ -121,7 +129,10 @@ impl CustomerTotals {
         let found = self.payers.binary_search_by(|own| (&own.payer, own.currency).cmp(&(payer, currency)));
         let at = found.unwrap_or_else(|at| {
             let (payer, (amounts, services)) = (payer.clone(), Default::default());
-            self.payers.insert(at, PayerTotals { payer, currency, amounts, services, bill: None, unpriced_records: 0 });
+            self.payers.insert(
+                at,
+                PayerTotals { payer, currency, amounts, services, usage: [0; 2], bill: None, unpriced_records: 0 },
+            );
             at
         });
         &mut self.payers[at]
@@ -130,7 +141,10 @@ impl CustomerTotals {
     fn row(&self, own: &PayerTotals) -> OverviewRow {
         let Amounts { billed, unbilled, previous, .. } = own.amounts;
         let [billed, unbilled, previous] = [billed, unbilled, previous].map(|sum| Money(sum).digits(own.currency));
+        let [usage, previous_usage] = own.usage.map(|sum| self.by_service.then(|| Money(sum).digits(own.currency)));
         OverviewRow {
+            usage,
+            previous_usage,
             customer: self.customer.to_string(),
             payer: own.payer.to_string(),
             currency: own.currency.to_string(),
@@ -217,7 +231,8 @@ impl SummaryTotals {
                 *sums = [sums[0] + amount, sums[1] + previous];
             }
             totals.largest.offer(top, own.billed + own.unbilled, (customer, payer));
-            totals.changes.offer(top, (own.billed + own.unbilled - own.previous).abs(), (customer, payer));
+            let change = largest_change([own.billed + own.unbilled, own.previous], payer.usage);
+            totals.changes.offer(top, change, (customer, payer));
             self.unpriced.offer(top, payer.unpriced_records.into(), (customer, payer));
         }
     }
@@ -263,6 +278,11 @@ impl Amounts {
     }
 }
 
+/// A prepayment or a minimum keeps the total the same, however much the usage changes.
+fn largest_change(totals: [i128; 2], usage: [i128; 2]) -> i128 {
+    (totals[0] - totals[1]).abs().max((usage[0] - usage[1]).abs())
+}
+
 /// Adds a part to the summary so far. The result does not depend on the order of the parts.
 pub fn add(sum: &mut CycleSummary, part: CycleSummary, top: usize) {
     sum.slots += part.slots;
@@ -290,7 +310,8 @@ pub fn add(sum: &mut CycleSummary, part: CycleSummary, top: usize) {
         }
         keep_first(&mut own.largest, more.largest, top, |own| ranked(total(own), own));
         keep_first(&mut own.changes, more.changes, top, |own| {
-            ranked((total(own) - amount(&own.previous).0).abs(), own)
+            let usage = [&own.usage, &own.previous_usage].map(|text| text.as_ref().map_or(0, |text| amount(text).0));
+            ranked(largest_change([total(own), amount(&own.previous).0], usage), own)
         });
     }
 }

@@ -113,7 +113,8 @@ class CompactInvoices(TokenShopTest):
         rates = [{"effective": "2026-08-01", "rate": "1.1"}]
         terms = contract(
             {"id": "partner", "mechanism": "percent", "kind": "cross_service", "percent": "10", "text": "Partner"},
-            credit("welcome", "20", stage="after"),
+            # October's purchase bill can be issued before September closes, and must not use this credit.
+            credit("welcome", "20", stage="after", until="2026-10"),
             VAT,
             {"id": "dollars", "mechanism": "currency", "from": "EUR", "to": "USD", "rates": rates},
             subscriptions=[{"id": "main", "plan": "basic", "from": "2026-09-01", "changes": changes}],

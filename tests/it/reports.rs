@@ -201,7 +201,7 @@ async fn a_dry_run_tells_what_the_close_then_bills() -> anyhow::Result<()> {
     assert_eq!(by_service.iter().map(|own| own[1].parse::<f64>().unwrap()).sum::<f64>(), 485.0);
     let names =
         [&dollars.largest, &dollars.changes].map(|rows| Vec::from_iter(rows.iter().map(|own| own.payer.as_str())));
-    assert_eq!(names, [["c29", "c28"], ["c5", "promo"]]);
+    assert_eq!(names, [["c29", "c28"], ["promo", "c5"]], "promo's usage falls by 9, and c5's rises by 6");
     for form in ["table", "json"] {
         town.ok(&format!("cycles close --all --cycle 2026-02 --dry-run -o {form}")).await;
     }

@@ -127,7 +127,7 @@ fn kind_of(charge: &Charge<'_>) -> ChargeKind {
 /// How far a catalogue that rounds each line has moved an amount from quantity times rate.
 fn rounding_of(charge: &Charge<'_>, body: &BillBody) -> i128 {
     let exact =
-        charge.line.ok().filter(|_| body.exchange.is_none()).and_then(|own| Money::of(charge.quantity?, own.rate?));
+        charge.line.ok().filter(|_| body.exchange.is_none()).and_then(|line| Money::of(charge.quantity?, line.rate?));
     let minor_unit = power_of_ten(SCALE - body.currency.minor_unit());
     exact.map(|exact| charge.list.0 - exact.0).filter(|rest| rest.abs() < minor_unit).unwrap_or(0)
 }

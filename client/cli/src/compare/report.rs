@@ -109,7 +109,7 @@ impl Sides<'_> {
 
         let mut comparison = Comparison::default();
         let (directory, mode) =
-            (self.directory, self.directory.catalogues.first().map_or(Rounding::HalfUp, |own| own.rounding.mode));
+            (self.directory, self.directory.catalogues.first().map_or(Rounding::HalfUp, |prices| prices.rounding.mode));
         for (payer, groups) in &payers {
             let charges = self.ours.payers.get(&(payer.0.into(), payer.1)).map_or(&[][..], Vec::as_slice);
             let pairs = PayerBills { bill: self.theirs, groups, charges, directory, mode }.pairs();
